@@ -24,7 +24,7 @@ pub(crate) fn tune(arguments: &TuneArguments) -> Result<Verdict, Error> {
     }
     let store = Store::open(&arguments.store)?;
     let workplace = store.tunings()?;
-    let (mut tuning, found) = if let Some(command) = &arguments.adaptor {
+    let (mut tuning, trials) = if let Some(command) = &arguments.adaptor {
         // Its program ends with this block. That must come before any output, because a closed output ends this process at once.
         let adaptor = Adaptor::new(command, None, false)?;
         let mut instance = adaptor.start(true)?;
@@ -38,14 +38,12 @@ pub(crate) fn tune(arguments: &TuneArguments) -> Result<Verdict, Error> {
     tuning.command = format!("rafture {}", words.join(" "));
     tuning.started = UtcTime::from(started).to_string();
     tuning.seconds = began.elapsed().as_secs_f64();
-    let mut record = reports::json::record(&tuning, &found.trials);
-    found.record.into_iter().for_each(|(key, value)| record[key] = value);
     let folder = store.create_tuning(tuning.seed, started)?;
-    reports::write_with_sections(&folder, &tuning, &record, &found.trials, &found.sections)?;
-    let text = reports::terminal_with_sections(&tuning, &found.sections, screen::screen());
+    reports::write(&folder, &tuning, &trials)?;
+    let text = reports::terminal(&tuning, screen::screen());
     run::hand_over(&store, &folder);
     if arguments.json {
-        println!("{record}");
+        println!("{}", serde_json::json!(tuning));
     } else {
         print!("report: {}\n{text}", folder.join("report.html").display());
     }

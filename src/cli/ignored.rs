@@ -1,6 +1,6 @@
 //! The table of the flags that a mode of a command accepts and does not use. Each gets one warning line.
 //!
-//! They are not refused, because releases have accepted them. For a run, the plan decides: see `run/plan/warnings.rs`.
+//! They are not refused, so that a script can give the same flags to several modes. For a run, the plan decides: see `run/plan/warnings.rs`.
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches};

@@ -98,8 +98,8 @@ use rafture_workloads::systems::described::groups::Outline;
 use rafture_workloads::systems::{self, Launch, Layout, System, guarantees};
 use tokio::sync::watch;
 
-pub use arguments::{Arguments, Arguments as RunArguments, Keep, read_text};
 pub(crate) use arguments::pairs;
+pub use arguments::{Arguments, Arguments as RunArguments, Keep, read_text};
 pub use embedded::assert_valid;
 pub use fault_list::{FaultList, ListedFault};
 pub use flags::Switch;

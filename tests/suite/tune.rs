@@ -137,7 +137,7 @@ fn pre_vote_jitter_of_syncs_and_the_number_of_trials_reach_the_simulation() {
     let usual = simulate("");
     assert_eq!((&usual["trials"], &simulate("--simulated-trials 100")["trials"]), (&200.into(), &50.into()));
     let later_ms = |more: &str| {
-        let [other, usual] = [&simulate(more), &usual].map(|kill| kill["heartbeat"]["p25"].as_f64());
+        let [other, usual] = [&simulate(more), &usual].map(|kill| kill["heartbeat"]["p50"].as_f64());
         other.expect("a time") - usual.expect("a time")
     };
     // Without PreVote, an election has one round trip less.

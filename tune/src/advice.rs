@@ -3,19 +3,20 @@
 use rafture_measured::report::{self, Longer};
 use rafture_reports::tune::recommend::Choice;
 use rafture_reports::tune::{
-    Check, Elections, LongerStalls, Recommendation, Setting, Source, Steady, Target, Timing, Trial, Tuning,
+    Check, Elections, LongerStalls, Recommendation, Section, Setting, Source, Steady, Target, Timing, Trial,
+    Tuning,
 };
 
 use super::progress::Progress;
 use super::results::{Results, outage};
 use super::simulated::{Simulator, split_votes};
 use super::timing::{milliseconds, reported_timing};
-use super::work::{Found, Work};
+use super::work::Work;
 use super::{Error, TrialPlan, real, remote_site};
 
 impl Work<'_> {
     /// Tries all settings and recommends one.
-    pub(super) fn recommend(&self, tuning: &mut Tuning) -> Result<Found, Error> {
+    pub(super) fn recommend(&self, tuning: &mut Tuning) -> Result<Vec<Trial>, Error> {
         let mut results: Vec<Results> = self.plan.timings.iter().map(|_| Results::default()).collect();
         (tuning.settings, tuning.default) = (self.try_all(&mut results)?, self.plan.default);
         match self.choose(&tuning.settings) {
@@ -43,10 +44,9 @@ impl Work<'_> {
         if let (Some(measurements), Some(best)) = (&self.plan.measurements, &tuning.recommendation) {
             tuning.warnings.extend(report::too_short(measurements, best.false_elections_per_hour));
         }
-        let mut found = self.sections(tuning, &results)?;
-        found.record.push(("split_votes", split_votes(self).into()));
+        (tuning.sections, tuning.split_votes) = (self.sections(tuning, &results)?, split_votes(self));
         let trials = results.into_iter().flat_map(|one| one.measured.trials.into_iter().chain(one.simulated));
-        Ok(Found { trials: trials.collect(), ..found })
+        Ok(trials.collect())
     }
 
     /// The simulation has two kinds of elections, and a described system may have a third.
@@ -70,12 +70,9 @@ impl Work<'_> {
     }
 
     /// What follows the recommendation, in the reports and in the record.
-    fn sections(&self, tuning: &Tuning, results: &[Results]) -> Result<Found, Error> {
-        let (mut found, recommendation) = (Found::default(), tuning.recommendation.as_ref());
-        let mut add = |key, (section, value)| {
-            found.sections.push(section);
-            found.record.push((key, value));
-        };
+    fn sections(&self, tuning: &Tuning, results: &[Results]) -> Result<Vec<Section>, Error> {
+        let (mut sections, recommendation) = (Vec::new(), tuning.recommendation.as_ref());
+        let mut add = |key, (section, record)| sections.push(Section { key, record, ..section });
         add("diagnosis", self.diagnosis(tuning, results)?);
         if let Some(measurements) = &self.plan.measurements {
             add("readings", report::readings(measurements));
@@ -89,7 +86,7 @@ impl Work<'_> {
                 self.plan.current.filter(|_| !self.arguments.real).map(|index| &tuning.settings[index]);
             add("measurements", report::report(measurements, current, longer));
         }
-        let Some(Recommendation { timing, .. }) = recommendation else { return Ok(found) };
+        let Some(Recommendation { timing, .. }) = recommendation else { return Ok(sections) };
         if !self.plan.remote.is_empty() {
             let simulator = self.simulator(timing, 0, self.arguments.seed)?;
             add(
@@ -103,7 +100,7 @@ impl Work<'_> {
             let restarts = real::measure_restarts(&self.trial_plan(&[*timing])?, rounds, &self.stop)?;
             add("restarts", restarts.report());
         }
-        Ok(found)
+        Ok(sections)
     }
 
     /// What would be recommended if stalls took longer; `None` if none were simulated.

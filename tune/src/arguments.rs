@@ -8,7 +8,7 @@ use clap::builder::{BoolishValueParser, PossibleValue, PossibleValuesParser, Typ
 use rafture_measured::{MeasuredArguments, Measurements};
 use rafture_nemesis::duration::{Range, Span};
 use rafture_nemesis::hosts::NetworkChoice;
-use rafture_reports::tune::{Failure, Target, Timing};
+use rafture_reports::tune::{FailureKind, Target, Timing};
 use rafture_workloads::systems::guarantees::Guarantees;
 use rafture_workloads::systems::timing::TimingConfig;
 use rafture_workloads::systems::{self, Options, System, package};
@@ -90,7 +90,7 @@ pub struct TuneArguments {
     pub(super) heartbeat: Option<Span>,
     /// How leaders fail
     #[arg(long, value_delimiter = ',', default_value = "kill,pause,partition,slow", value_parser = failure())]
-    pub(super) failures: Vec<Failure>,
+    pub(super) failures: Vec<FailureKind>,
     /// Leader failures of each kind, for each candidate [default: 50 real ones, or 25000 with --sim; fewer for descriptions, measurements and adaptors]
     #[arg(long)]
     pub(super) trials: Option<u64>,
@@ -174,7 +174,7 @@ pub struct Plan {
     pub(super) timings: Vec<Timing>,
     /// The index of the system's default in `timings`.
     pub(super) default: Option<usize>,
-    pub(super) failures: Vec<Failure>,
+    pub(super) failures: Vec<FailureKind>,
     pub(super) target: Target,
     pub(super) stalls: Stalls,
     pub(super) trials: u64,
@@ -294,8 +294,8 @@ impl TuneArguments {
             .or(default.as_ref().map(reported_timing))
             .map(&mut place);
         let current = self.measured.current.map(|range| self.timing(range, &*system)).transpose()?.map(place);
-        let failures: Vec<Failure> =
-            Failure::ALL.into_iter().filter(|failure| self.failures.contains(failure)).collect();
+        let failures: Vec<FailureKind> =
+            FailureKind::ALL.into_iter().filter(|failure| self.failures.contains(failure)).collect();
         let each = self.simulated_trials.map(|all| all.div_ceil(failures.len() as u64));
         let usual = match (&self.adaptor, &measurements) {
             (Some(_), _) => ADAPTOR_TRIALS,
@@ -487,14 +487,14 @@ fn two_digits(exact: f64, round: fn(f64) -> f64) -> f64 {
 }
 
 /// Accepts the names of all kinds of failures.
-fn failure() -> impl TypedValueParser<Value = Failure> {
+fn failure() -> impl TypedValueParser<Value = FailureKind> {
     // The JSON record calls a partition `cut-off`.
-    let value = |failure: Failure| match failure {
-        Failure::CutOff => PossibleValue::new("partition"),
-        Failure::Kill | Failure::Pause | Failure::Slow => PossibleValue::new(failure.name()),
+    let value = |failure: FailureKind| match failure {
+        FailureKind::CutOff => PossibleValue::new("partition"),
+        FailureKind::Kill | FailureKind::Pause | FailureKind::Slow => PossibleValue::new(failure.name()),
     };
-    let find = move |name: String| Failure::ALL.into_iter().find(|&one| value(one).matches(&name, false));
-    PossibleValuesParser::new(Failure::ALL.map(value)).try_map(move |name| find(name).ok_or("unknown"))
+    let find = move |name: String| FailureKind::ALL.into_iter().find(|&one| value(one).matches(&name, false));
+    PossibleValuesParser::new(FailureKind::ALL.map(value)).try_map(move |name| find(name).ok_or("unknown"))
 }
 
 fn share(text: &str) -> Result<f64, String> {

@@ -41,5 +41,5 @@ pub use {
     results::record,
     simulated::{seed, simulate, without_stalls},
     sync::{description as sync_description, slower_disk},
-    work::{Found, tune},
+    work::tune,
 };

@@ -4,7 +4,7 @@
 //! the library as it is, with the network, the disks and the stalls scaled the other way.
 
 use rafture_adaptor::host::Nodes;
-use rafture_reports::tune::{Configuration, Failure, Timing};
+use rafture_reports::tune::{Configuration, FailureKind, Timing};
 use rafture_simulated_node::elections::{Failover, Setup, Silence, Stalls};
 use rafture_simulator::elections::{self, Cluster, Stall};
 use rafture_simulator::{ProtocolError, Subject};
@@ -90,15 +90,15 @@ impl Library {
     pub(super) fn fail(
         &mut self,
         setup: &Setup,
-        failure: Failure,
+        failure: FailureKind,
         seed: u64,
         count: u64,
     ) -> Result<Vec<Option<Failover>>, Error> {
         let failure = match failure {
-            Failure::Kill => elections::LeaderFault::Kill,
-            Failure::Pause => elections::LeaderFault::Pause,
-            Failure::CutOff => elections::LeaderFault::CutOff,
-            Failure::Slow => elections::LeaderFault::Slow,
+            FailureKind::Kill => elections::LeaderFault::Kill,
+            FailureKind::Pause => elections::LeaderFault::Pause,
+            FailureKind::CutOff => elections::LeaderFault::CutOff,
+            FailureKind::Slow => elections::LeaderFault::Slow,
         };
         let (mut cluster, scale) = self.cluster(setup);
         let ns = |us: Option<u64>| us.map(|us| (us as f64 * scale) as u64);

@@ -46,5 +46,5 @@ pub(super) fn report(simulator: &Simulator<'_>, timing: &Timing, remote: &[usize
         names.join(" and ")
     );
     let title = "The remote site".into();
-    (Section { title, table, paragraphs: vec![text], charts: Vec::new() }, record.into())
+    (Section { title, table, paragraphs: vec![text], ..Section::default() }, record.into())
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rafture_reports::tune::recommend;
 use rafture_reports::tune::statistics::rate_interval;
-use rafture_reports::tune::{Elections, Failure, Setting, Source, Steady, Timing, Trial};
+use rafture_reports::tune::{Elections, FailureKind, Setting, Source, Steady, Timing, Trial};
 use rafture_simulated_node::elections;
 
 use super::Measured;
@@ -112,7 +112,7 @@ pub fn record(
     trial: elections::Failover,
     source: Source,
     setting: usize,
-    failure: Failure,
+    failure: FailureKind,
     number: u64,
 ) -> Trial {
     let ms = |ns: Option<u64>| ns.map(|ns| ns as f64 / 1e6);
@@ -129,12 +129,12 @@ pub fn record(
     }
 }
 
-fn by_failure(trials: &[Trial]) -> BTreeMap<Failure, Elections> {
-    let of = |failure: Failure| {
+fn by_failure(trials: &[Trial]) -> BTreeMap<FailureKind, Elections> {
+    let of = |failure: FailureKind| {
         let found: Vec<&Trial> = trials.iter().filter(|trial| trial.failure == failure).collect();
         (!found.is_empty()).then(|| (failure, Elections::of(found)))
     };
-    Failure::ALL.into_iter().filter_map(of).collect()
+    FailureKind::ALL.into_iter().filter_map(of).collect()
 }
 
 /// Median and 99th percentile of the outage; infinite without any trial.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rafture_measured::{Measurements, Model, stretched};
 use rafture_reports::tune::statistics::share_interval;
-use rafture_reports::tune::{Failure, Source, Spread, Steady, Target, Timing, Trial};
+use rafture_reports::tune::{FailureKind, Source, Spread, Steady, Target, Timing, Trial};
 use rafture_simulated_node::elections::closed_form::split_vote_share;
 use rafture_simulated_node::elections::{self, Conditions, Distribution, Settled, Setup, Silence};
 use serde_json::{Value, json};
@@ -137,12 +137,12 @@ impl<'a> Simulator<'a> {
     }
 
     /// Simulates leader failures. Returns fewer trials if leaders were replaced before they failed.
-    pub(super) fn fail(&self, failure: Failure) -> Result<Vec<Trial>, Error> {
+    pub(super) fn fail(&self, failure: FailureKind) -> Result<Vec<Trial>, Error> {
         let kind = match failure {
-            Failure::Kill => elections::LeaderFault::Kill,
-            Failure::Pause => elections::LeaderFault::Pause,
-            Failure::CutOff => elections::LeaderFault::CutOff,
-            Failure::Slow => elections::LeaderFault::Slow(self.setup.timeouts_ns[0].1),
+            FailureKind::Kill => elections::LeaderFault::Kill,
+            FailureKind::Pause => elections::LeaderFault::Pause,
+            FailureKind::CutOff => elections::LeaderFault::CutOff,
+            FailureKind::Slow => elections::LeaderFault::Slow(self.setup.timeouts_ns[0].1),
         };
         let (first_seed, count) = (self.first_seed(failure as u64), self.work.plan.simulated_trials);
         let trials = match &self.work.library {

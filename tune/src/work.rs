@@ -5,8 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use rafture_nemesis::disk;
-use rafture_reports::tune::{Section, Timing, Trial, Tuning};
-use serde_json::Value;
+use rafture_reports::tune::{Timing, Trial, Tuning};
 use tokio::sync::watch;
 
 use crate::error::{Error, stopped};
@@ -26,25 +25,14 @@ pub(crate) struct Work<'a> {
     pub(crate) stop: watch::Receiver<bool>,
 }
 
-/// The results that are not part of a [`Tuning`], which is released and cannot get new fields.
-#[derive(Default)]
-pub struct Found {
-    /// All trials, real and simulated.
-    pub trials: Vec<Trial>,
-    /// Further keys of the JSON record, with their values.
-    pub record: Vec<(&'static str, Value)>,
-    /// What the reports show after the recommendation.
-    pub sections: Vec<Section>,
-}
-
-/// Makes all trials. Nodes have their data in `workplace`. The caller adds the command line and its times to the result.
+/// Makes all trials, and returns them with their record. Nodes have their data in `workplace`. The caller adds the command line and its times to the result.
 pub fn tune(
     arguments: &TuneArguments,
     mut plan: Plan,
     library: Option<Library>,
     workplace: &Path,
     stop: watch::Receiver<bool>,
-) -> Result<(Tuning, Found), Error> {
+) -> Result<(Tuning, Vec<Trial>), Error> {
     let mut syncs = Syncs::measure(workplace, [arguments.sync, arguments.sync_jitter])?;
     if let Some(measurements) = &plan.measurements
         && let Some(measured) = &measurements.models[0].syncs
@@ -67,8 +55,8 @@ pub fn tune(
     }
     let work = Work { arguments, plan, library: library.map(RefCell::new), workplace, syncs, stop };
     let mut tuning = work.without_results();
-    let found = work.recommend(&mut tuning)?;
-    Ok((tuning, found))
+    let trials = work.recommend(&mut tuning)?;
+    Ok((tuning, trials))
 }
 
 impl Work<'_> {
@@ -92,6 +80,7 @@ impl Work<'_> {
         network.description += &format!(", {syncs}");
         let slow_disk = self.syncs.warning().filter(|_| !self.plan.is_simulated_only);
         Tuning {
+            format: Default::default(),
             command: String::new(),
             seed: self.arguments.seed,
             started: String::new(),
@@ -106,6 +95,8 @@ impl Work<'_> {
             settings: Vec::new(),
             default: None,
             checks: Vec::new(),
+            split_votes: Vec::new(),
+            sections: Vec::new(),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Texts for timings, rates, shares and intervals, the same on the terminal, in Markdown and on the page.
 //! Durations are written by `crate::wording`.
 
-use super::{Failure, LongerStalls, Recommendation, Setting, Target, Timing, Tuning};
+use super::{FailureKind, LongerStalls, Recommendation, Setting, Target, Timing, Tuning};
 use crate::wording::{duration, frequency, measured_frequency, number};
 
 /// `50 ms`.
@@ -182,12 +182,12 @@ pub(super) fn table(tuning: &Tuning) -> Vec<Vec<String>> {
 }
 
 /// What happened to the leader.
-pub(super) fn failure(failure: Failure) -> &'static str {
+pub(super) fn failure(failure: FailureKind) -> &'static str {
     match failure {
-        Failure::Kill => "killed",
-        Failure::Pause => "paused",
-        Failure::CutOff => "partitioned",
-        Failure::Slow => "slow links",
+        FailureKind::Kill => "killed",
+        FailureKind::Pause => "paused",
+        FailureKind::CutOff => "partitioned",
+        FailureKind::Slow => "slow links",
     }
 }
 

@@ -2,9 +2,8 @@
 //!
 //! This file is the record. `statistics` computes percentiles and intervals, `recommend` chooses a setting, and `write` writes all files:
 //! the page (`page`), its plots (`plot`), the short forms (`terminal`, `markdown`) and every trial (`trials`). `labels` holds the texts that
-//! they share, and `section` further results. `json` writes and reads the record. Nothing here measures or simulates.
+//! they share, and `section` further results. Nothing here measures or simulates.
 
-pub mod json;
 mod labels;
 mod markdown;
 mod page;
@@ -22,20 +21,26 @@ mod sample;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
+
+use crate::migrate::Format;
 
 pub use labels::timing as timing_label;
 pub(crate) use labels::{heartbeat, timeout};
 pub use section::{DIAGNOSIS, Section};
-pub use terminal::{terminal, terminal_with_sections};
+pub use terminal::terminal;
 pub use trials::csv as write_csv;
 pub(crate) use write::RECORD;
-pub use write::{write, write_with_record, write_with_sections};
+pub use write::write;
 
 pub use crate::wording::{duration, frequency};
 
 /// The record of one `rafture tune`: `tune.json`, and the output of `--json`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Tuning {
+    /// The format of the file.
+    #[serde(skip_deserializing)]
+    pub format: Format,
     /// The command line that repeats it.
     pub command: String,
     /// Seed of all random choices.
@@ -65,6 +70,12 @@ pub struct Tuning {
     pub default: Option<usize>,
     /// Repeated measurements of the recommended setting.
     pub checks: Vec<Check>,
+    /// How often no candidate wins the first election, for ranges of growing width.
+    #[serde(default)]
+    pub split_votes: Vec<Value>,
+    /// Further results, each under a key of its own. They are not read back, because only the reports of a new tuning show them.
+    #[serde(flatten, skip_deserializing, serialize_with = "section::by_key")]
+    pub sections: Vec<Section>,
 }
 
 /// The network between the nodes, as given or measured.
@@ -122,9 +133,9 @@ pub struct Setting {
     #[serde(rename = "together")]
     pub all_failures: BTreeMap<Source, Elections>,
     /// Elections of real processes, by kind of failure.
-    pub real: BTreeMap<Failure, Elections>,
+    pub real: BTreeMap<FailureKind, Elections>,
     /// Simulated elections, by kind of failure.
-    pub simulated: BTreeMap<Failure, Elections>,
+    pub simulated: BTreeMap<FailureKind, Elections>,
     /// Time without failures.
     pub steady: Vec<Steady>,
     /// Problems of this setting, one sentence each.
@@ -144,7 +155,7 @@ pub enum Source {
 /// How a leader fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Failure {
+pub enum FailureKind {
     /// Its process is killed.
     Kill,
     /// Its process is paused.
@@ -163,7 +174,7 @@ pub struct Trial {
     /// Real or simulated.
     pub source: Source,
     /// How the leader failed.
-    pub failure: Failure,
+    pub failure: FailureKind,
     /// Number among the trials of the same setting, source and failure.
     pub number: u64,
     /// When the first follower timed out. `None`: not observed.
@@ -300,17 +311,18 @@ fn or_infinite<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Err
     Ok(Option::deserialize(deserializer)?.unwrap_or(f64::INFINITY))
 }
 
-impl Failure {
+impl FailureKind {
     /// All kinds.
-    pub const ALL: [Failure; 4] = [Failure::Kill, Failure::Pause, Failure::CutOff, Failure::Slow];
+    pub const ALL: [FailureKind; 4] =
+        [FailureKind::Kill, FailureKind::Pause, FailureKind::CutOff, FailureKind::Slow];
 
     /// The name in flags and files.
     pub fn name(self) -> &'static str {
         match self {
-            Failure::Kill => "kill",
-            Failure::Pause => "pause",
-            Failure::CutOff => "cut-off",
-            Failure::Slow => "slow",
+            FailureKind::Kill => "kill",
+            FailureKind::Pause => "pause",
+            FailureKind::CutOff => "cut-off",
+            FailureKind::Slow => "slow",
         }
     }
 }
@@ -354,7 +366,7 @@ impl Elections {
 
 impl Setting {
     /// Elections of one source, by kind of failure.
-    pub(crate) fn elections(&self, source: Source) -> &BTreeMap<Failure, Elections> {
+    pub(crate) fn elections(&self, source: Source) -> &BTreeMap<FailureKind, Elections> {
         match source {
             Source::Real => &self.real,
             Source::Simulated => &self.simulated,
@@ -414,7 +426,7 @@ mod tests {
         let trial = |number: u64| Trial {
             setting: 0,
             source: Source::Real,
-            failure: Failure::Kill,
+            failure: FailureKind::Kill,
             number,
             detected_ms: None,
             heartbeat_ms: Some(5.0),

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::{
-    Check, Configuration, Elections, Failure, LongerStalls, NetworkFacts, Recommendation, Setting, Source,
-    Steady, Target, Timing, Trial, Tuning, statistics,
+    Check, Configuration, Elections, FailureKind, LongerStalls, NetworkFacts, Recommendation, Setting,
+    Source, Steady, Target, Timing, Trial, Tuning, statistics,
 };
 
 const TRIALS: u64 = 200;
-const FAILURES: [Failure; 2] = [Failure::Kill, Failure::Pause];
+const FAILURES: [FailureKind; 2] = [FailureKind::Kill, FailureKind::Pause];
 
 /// A setting with timeouts from `low` to twice `low`.
 pub(super) fn setting(low: f64) -> Setting {
@@ -46,8 +46,8 @@ pub(super) fn setting(low: f64) -> Setting {
 }
 
 /// Outages from `low` on, each a little longer than the one before. The last trial never ends.
-fn trials_of(setting: usize, low: f64, source: Source, failure: Failure) -> Vec<Trial> {
-    let extra = if failure == Failure::Kill { 0.0 } else { 9.0 };
+fn trials_of(setting: usize, low: f64, source: Source, failure: FailureKind) -> Vec<Trial> {
+    let extra = if failure == FailureKind::Kill { 0.0 } else { 9.0 };
     let trial = |number: u64| {
         let heartbeat = low + extra + number as f64 * low / 100.0;
         let split = u32::from(number % 5 == 4);
@@ -80,6 +80,7 @@ pub(super) fn trials(tuning: &Tuning, source: Source) -> Vec<Trial> {
 /// A record without any setting.
 pub(super) fn bare() -> Tuning {
     Tuning {
+        format: Default::default(),
         command: "rafture tune --seed 7".into(),
         seed: 7,
         started: "2026-11-26T09:30:00Z".into(),
@@ -99,6 +100,8 @@ pub(super) fn bare() -> Tuning {
         settings: Vec::new(),
         default: None,
         checks: Vec::new(),
+        split_votes: Vec::new(),
+        sections: Vec::new(),
     }
 }
 

@@ -1,6 +1,8 @@
 //! Further results of a tuning, such as the measurements behind it. Each has the same parts on the terminal, in Markdown and on the page.
 
 use maud::{Markup, html};
+use serde::Serializer;
+use serde_json::Value;
 
 use crate::page::markdown::{self, cell};
 use crate::page::{figures, picture, prose};
@@ -20,6 +22,15 @@ pub struct Section {
     pub paragraphs: Vec<String>,
     /// Only the page shows these.
     pub charts: Vec<Chart>,
+    /// Its key in `tune.json`.
+    pub key: &'static str,
+    /// What `tune.json` has under that key.
+    pub record: Value,
+}
+
+/// Writes the sections as keys of the record.
+pub(super) fn by_key<S: Serializer>(sections: &[Section], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_map(sections.iter().map(|section| (section.key, &section.record)))
 }
 
 /// The paragraphs of the diagnosis, and the other sections.

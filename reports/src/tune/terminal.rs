@@ -1,6 +1,6 @@
 //! The summary on the terminal: the recommendation with the lines to configure, then one row for each setting.
 
-use super::{Section, Tuning, labels, section};
+use super::{Tuning, labels, section};
 use crate::terminal::{Screen, paint, push_table};
 use crate::wording::visible;
 
@@ -12,16 +12,11 @@ const WIDTH_MIN: usize = 40;
 
 /// The summary, with colours only if the screen shows them. Ends with a line feed.
 pub fn terminal(tuning: &Tuning, screen: Screen) -> String {
-    terminal_with_sections(tuning, &[], screen)
-}
-
-/// The same with further results.
-pub fn terminal_with_sections(tuning: &Tuning, sections: &[Section], screen: Screen) -> String {
     let mut out = Output { text: String::new(), screen };
     let heading = format!("{} · {} nodes · {}", tuning.system, tuning.nodes, tuning.network.description);
     out.painted(&heading, BOLD);
     out.blank();
-    let (diagnosis, sections) = section::split(sections);
+    let (diagnosis, sections) = section::split(&tuning.sections);
     if !diagnosis.is_empty() {
         out.painted("diagnosis", BOLD);
         diagnosis.iter().for_each(|paragraph| out.wrapped("  - ", paragraph));

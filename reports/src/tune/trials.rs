@@ -6,9 +6,9 @@ use std::io::{self, Write};
 use super::{Source, Timing, Trial};
 
 /// The first line of a CSV file. All times are in milliseconds, those of the trial since the failure. A time is empty if the event did not
-/// happen before the trial was stopped. `candidate` is the older name of `setting`, here and in JSON.
+/// happen before the trial was stopped.
 pub(super) const HEADER: &str = "setting,heartbeat_ms,timeout_low_ms,timeout_high_ms,source,failure,number,\
-    detected_ms,new_leader_heard_ms,write_succeeded_ms,elections,split_votes,candidate\n";
+    detected_ms,new_leader_heard_ms,write_succeeded_ms,elections,split_votes\n";
 
 /// Writes the trials of one source as CSV. [`Trial::setting`] is an index in `timings`.
 pub fn csv(out: &mut impl Write, timings: &[Timing], trials: &[Trial], source: Source) -> io::Result<()> {
@@ -32,7 +32,7 @@ fn row(out: &mut impl Write, trial: &Trial, timing: &str) -> io::Result<()> {
             milliseconds(out, ms)?;
         }
     }
-    writeln!(out, ",{},{},{}", trial.elections, trial.split_votes, trial.setting)
+    writeln!(out, ",{},{}", trial.elections, trial.split_votes)
 }
 
 /// Writes a time with three decimals.
@@ -47,9 +47,7 @@ fn milliseconds(out: &mut impl Write, ms: f64) -> io::Result<()> {
 
 pub(super) fn json_lines(out: &mut impl Write, trials: &[Trial], source: Source) -> io::Result<()> {
     for trial in trials.iter().filter(|trial| trial.source == source) {
-        let mut line = serde_json::json!(trial);
-        line["candidate"] = trial.setting.into();
-        writeln!(out, "{line}")?;
+        writeln!(out, "{}", serde_json::json!(trial))?;
     }
     Ok(())
 }
@@ -70,7 +68,7 @@ mod tests {
         let text = String::from_utf8(text).expect("text");
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines.len(), 2, "{text}");
-        assert_eq!(lines[1], "0,50.000,150.000,300.000,real,kill,0,0.000,153.063,,1,0,0");
+        assert_eq!(lines[1], "0,50.000,150.000,300.000,real,kill,0,0.000,153.063,,1,0");
         let columns = |line: &str| line.split(',').count();
         assert!(lines.iter().all(|line| columns(line) == columns(HEADER)), "{text}");
     }

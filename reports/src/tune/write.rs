@@ -8,9 +8,8 @@ use std::path::Path;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use serde_json::Value;
 
-use super::{Section, Source, Timing, Trial, Tuning, json, markdown, page, plot, section, trials};
+use super::{Section, Source, Timing, Trial, Tuning, markdown, page, plot, section, trials};
 use crate::page::markdown::cell;
 use crate::store::{RunFolder, StoreError};
 use crate::write::ReportError;
@@ -25,41 +24,13 @@ const SIMULATED: &str = "simulated.csv.gz";
 /// # Errors
 /// When a file cannot be written, or a plot cannot be drawn.
 pub fn write(folder: &Path, tuning: &Tuning, all: &[Trial]) -> Result<(), ReportError> {
-    write_with_record(folder, tuning, &json::record(tuning, all), all)
-}
-
-/// Like [`write()`], with `record` as the content of `tune.json`.
-///
-/// # Errors
-/// When a file cannot be written, or a plot cannot be drawn.
-pub fn write_with_record(
-    folder: &Path,
-    tuning: &Tuning,
-    record: &Value,
-    all: &[Trial],
-) -> Result<(), ReportError> {
-    write_with_sections(folder, tuning, record, all, &[])
-}
-
-/// Like [`write_with_record`], with further results in the summary and on the page.
-///
-/// # Errors
-/// When a file cannot be written, or a plot cannot be drawn.
-pub fn write_with_sections(
-    folder: &Path,
-    tuning: &Tuning,
-    record: &Value,
-    all: &[Trial],
-    sections: &[Section],
-) -> Result<(), ReportError> {
     let folder = RunFolder::at(folder.to_path_buf());
     let plots = plot::draw(tuning, all)?;
     let has_simulated = all.iter().any(|trial| trial.source == Source::Simulated);
-    let report = page::html(tuning, &plots, has_simulated, sections);
-    let timings: Vec<Timing> = tuning.settings.iter().map(|setting| setting.timing).collect();
-    write_data(&folder, record, &timings, all)?;
+    let report = page::html(tuning, &plots, has_simulated);
+    write_data(&folder, tuning, all)?;
     crate::plot::write(&folder, &plots, &plot::NAMES)?;
-    let (diagnosis, sections) = section::split(sections);
+    let (diagnosis, sections) = section::split(&tuning.sections);
     let parts = diagnosis
         .iter()
         .map(|paragraph| format!("{}\n\n", cell(paragraph)))
@@ -70,14 +41,10 @@ pub fn write_with_sections(
     Ok(())
 }
 
-/// Writes the record and all trials. [`Trial::setting`] is an index in `timings`.
-pub(super) fn write_data(
-    folder: &RunFolder,
-    record: &Value,
-    timings: &[Timing],
-    all: &[Trial],
-) -> Result<(), StoreError> {
-    folder.write_atomic(RECORD, format!("{record:#}\n").as_bytes())?;
+/// Writes the record and all trials.
+fn write_data(folder: &RunFolder, tuning: &Tuning, all: &[Trial]) -> Result<(), StoreError> {
+    let timings = &Vec::from_iter(tuning.settings.iter().map(|setting| setting.timing));
+    folder.write_atomic(RECORD, format!("{:#}\n", serde_json::json!(tuning)).as_bytes())?;
     folder.write_atomic("trials.csv", &made(|out| trials::csv(out, timings, all, Source::Real)))?;
     folder.write_atomic("trials.jsonl", &made(|out| trials::json_lines(out, all, Source::Real)))?;
     if all.iter().any(|trial| trial.source == Source::Simulated) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rafture_nemesis::disk::{self, DiskCondition};
 use rafture_nemesis::hosts::{Condition, Hosts, Link, NetworkChoice};
-use rafture_reports::tune::{Failure, Timing};
+use rafture_reports::tune::{FailureKind, Timing};
 use rafture_tune::{Measured, TrialPlan, measure};
 use rafture_workloads::systems;
 use tokio::sync::watch;
@@ -33,7 +33,7 @@ fn plan(system: &str, folder: &Path) -> TrialPlan {
         system: system.into(),
         nodes: 3,
         timings: vec![TIMING],
-        failures: Failure::ALL.to_vec(),
+        failures: FailureKind::ALL.to_vec(),
         trials: 2,
         steady: Duration::ZERO,
         seed: 1,
@@ -92,7 +92,7 @@ fn check_trials(system: &str) {
         assert!(trial.elections >= 1 && trial.split_votes < trial.elections, "{trial:?}");
     }
     let of = |failure| trials.iter().filter(move |trial| trial.failure == failure);
-    for failure in Failure::ALL {
+    for failure in FailureKind::ALL {
         assert_eq!(of(failure).map(|trial| trial.number).collect::<Vec<_>>(), [0, 1], "{failure:?}");
     }
 }
@@ -115,7 +115,7 @@ fn slow_disks_make_real_elections_longer() {
     }
     let slow_sync = Duration::from_millis(20);
     let found = measured(|folder| TrialPlan {
-        failures: vec![Failure::Kill],
+        failures: vec![FailureKind::Kill],
         disks: Some(DiskCondition { slow_sync, ..DiskCondition::default() }),
         ..plan("rafture", folder)
     });
@@ -157,7 +157,7 @@ fn a_leader_is_replaced_although_two_of_four_followers_have_short_logs() {
     let found = measured(|folder| TrialPlan {
         nodes: 5,
         timings: vec![Timing { heartbeat_ms: 75.0, election_timeout_ms: [150.0, 300.0] }],
-        failures: vec![Failure::Kill],
+        failures: vec![FailureKind::Kill],
         links: Link::all(5).map(|link| (link, Condition { delay, ..Condition::default() })).collect(),
         pre_vote: Some(false),
         short_logs: 2,

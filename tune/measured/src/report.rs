@@ -67,7 +67,7 @@ pub fn readings(measurements: &Measurements) -> (Section, Value) {
         })
     };
     (
-        Section { title: "What was read".into(), table, paragraphs, charts: Vec::new() },
+        Section { title: "What was read".into(), table, paragraphs, ..Section::default() },
         all.iter().map(record).collect(),
     )
 }

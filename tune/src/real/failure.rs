@@ -6,7 +6,7 @@ use std::time::Duration;
 use rafture_nemesis::clock::monotonic_ns;
 use rafture_nemesis::cluster::{Cluster, NodeState};
 use rafture_nemesis::hosts::{Condition, Link};
-use rafture_reports::tune::Failure;
+use rafture_reports::tune::FailureKind;
 
 use super::cluster::TestCluster;
 use crate::error::Error;
@@ -17,26 +17,26 @@ const SAMPLES: u64 = 2;
 const SAMPLE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Makes the leader fail. Returns when it failed, on the machine's monotonic clock.
-pub(super) fn inject(cluster: &mut TestCluster, failure: Failure, leader: usize) -> Result<u64, Error> {
+pub(super) fn inject(cluster: &mut TestCluster, failure: FailureKind, leader: usize) -> Result<u64, Error> {
     let links = links_of(leader, cluster.nodes.len());
     match failure {
         // A signal takes effect within microseconds. Until the process state shows it may take longer, so `process_has_failed` checks it later.
-        Failure::Kill => {
+        FailureKind::Kill => {
             let at_ns = monotonic_ns();
             cluster.nodes.begin_kill(&[leader])?;
             Ok(at_ns)
         }
-        Failure::Pause => {
+        FailureKind::Pause => {
             let at_ns = monotonic_ns();
             cluster.nodes.begin_pause(&[leader])?;
             Ok(at_ns)
         }
         // Changes of the network take effect at the end of the call.
-        Failure::CutOff => {
+        FailureKind::CutOff => {
             cluster.nodes.hosts.cut(&links)?;
             Ok(monotonic_ns())
         }
-        Failure::Slow => {
+        FailureKind::Slow => {
             let delay = cluster.timing.election_timeout.1;
             cluster.set_links(&links, Condition { delay, ..Condition::default() })?;
             Ok(monotonic_ns())
@@ -47,37 +47,37 @@ pub(super) fn inject(cluster: &mut TestCluster, failure: Failure, leader: usize)
 /// Waits until the process is killed or paused. Returns whether it is.
 pub(super) fn process_has_failed(
     cluster: &mut Cluster,
-    failure: Failure,
+    failure: FailureKind,
     leader: usize,
 ) -> Result<bool, Error> {
     match failure {
-        Failure::Kill => {
+        FailureKind::Kill => {
             cluster.kill(&[leader])?;
             Ok(cluster.state(leader) == NodeState::Down)
         }
-        Failure::Pause => {
+        FailureKind::Pause => {
             cluster.pause(&[leader])?;
             Ok(cluster.state(leader) == NodeState::Paused)
         }
-        Failure::CutOff | Failure::Slow => Ok(true),
+        FailureKind::CutOff | FailureKind::Slow => Ok(true),
     }
 }
 
 /// Sends datagrams over the leader's links. Returns whether they are lost, or late by `delay`.
 pub(super) async fn network_has_failed(
     cluster: &Cluster,
-    failure: Failure,
+    failure: FailureKind,
     leader: usize,
     delay: Duration,
 ) -> Result<bool, Error> {
     let links = links_of(leader, cluster.len());
     match failure {
-        Failure::Kill | Failure::Pause => Ok(true),
-        Failure::CutOff => {
+        FailureKind::Kill | FailureKind::Pause => Ok(true),
+        FailureKind::CutOff => {
             let carried = cluster.hosts.probe(&BTreeSet::new()).await?;
             Ok(carried.is_disjoint(&links))
         }
-        Failure::Slow => {
+        FailureKind::Slow => {
             let measured = cluster.hosts.measure(&links, SAMPLES, delay + SAMPLE_TIMEOUT).await;
             Ok(measured?.latencies.first().is_some_and(|&fastest| fastest >= delay))
         }
@@ -85,15 +85,15 @@ pub(super) async fn network_has_failed(
 }
 
 /// Undoes the failure.
-pub(super) fn undo(cluster: &mut TestCluster, failure: Failure, leader: usize) -> Result<(), Error> {
+pub(super) fn undo(cluster: &mut TestCluster, failure: FailureKind, leader: usize) -> Result<(), Error> {
     match failure {
-        Failure::Kill => cluster.start(leader),
-        Failure::Pause => cluster.nodes.resume(&[leader]).map_err(Error::from),
-        Failure::CutOff => {
+        FailureKind::Kill => cluster.start(leader),
+        FailureKind::Pause => cluster.nodes.resume(&[leader]).map_err(Error::from),
+        FailureKind::CutOff => {
             cluster.nodes.hosts.cut(&BTreeSet::new())?;
             reconnect(&mut cluster.nodes, leader)
         }
-        Failure::Slow => {
+        FailureKind::Slow => {
             cluster.set_links(&BTreeSet::new(), Condition::default())?;
             reconnect(&mut cluster.nodes, leader)
         }

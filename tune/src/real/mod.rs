@@ -25,7 +25,7 @@ use std::time::Duration;
 
 use rafture_nemesis::disk::{self, DiskCondition};
 use rafture_nemesis::hosts::{Condition, Link, NetworkChoice};
-use rafture_reports::tune::{Failure, Source, Steady, Timing, Trial};
+use rafture_reports::tune::{FailureKind, Source, Steady, Timing, Trial};
 use rafture_runner::LatenessMonitor;
 use rafture_workloads::systems::{self, Options, System};
 use tokio::sync::watch;
@@ -53,7 +53,7 @@ pub struct TrialPlan {
     /// The settings. Each has clusters of its own.
     pub timings: Vec<Timing>,
     /// How leaders fail.
-    pub failures: Vec<Failure>,
+    pub failures: Vec<FailureKind>,
     /// Trials for each setting and each kind of failure.
     pub trials: u64,
     /// How long each setting is observed without failures, for each kind of disturbance. Zero: not at all.

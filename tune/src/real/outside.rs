@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rafture_nemesis::clock::monotonic_ns;
-use rafture_reports::tune::Failure;
+use rafture_reports::tune::FailureKind;
 use rafture_simulated_node::elections::Failover;
 use rafture_workloads::systems::{self, Status};
 use tokio::time::{Instant, sleep};
@@ -78,7 +78,7 @@ pub(super) async fn await_stable_leader(
 pub(super) async fn trial(
     cluster: &mut TestCluster,
     writers: &Writers,
-    failure: Failure,
+    failure: FailureKind,
     share: f64,
 ) -> Result<Option<Failover>, Error> {
     let Some(old) = await_stable_leader(cluster, writers).await? else { return Ok(None) };

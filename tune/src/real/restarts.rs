@@ -104,6 +104,6 @@ impl Restarts {
              then has a short outage. For any other, transfer the leadership first."
         };
         let title = "Planned restarts".into();
-        (Section { title, table, paragraphs: vec![text.into()], charts: Vec::new() }, record)
+        (Section { title, table, paragraphs: vec![text.into()], ..Section::default() }, record)
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rafture_nemesis::clock::monotonic_ns;
 use rafture_nemesis::hosts::Link;
-use rafture_reports::tune::Failure;
+use rafture_reports::tune::FailureKind;
 use rafture_simulated_node::elections::Failover;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -51,7 +51,7 @@ impl<'c> Trials<'c> {
         Trials { cluster, writes, writers, random, short_logs }
     }
 
-    pub(super) async fn run(&mut self, failure: Failure) -> Result<Attempt, Error> {
+    pub(super) async fn run(&mut self, failure: FailureKind) -> Result<Attempt, Error> {
         if let Some(writers) = &self.writers {
             let outcome = outside::trial(self.cluster, writers, failure, self.random.random()).await?;
             return Ok(
@@ -77,7 +77,11 @@ impl<'c> Trials<'c> {
     }
 
     /// Makes the leader fail at a random moment between two heartbeats, and observes the election. `None` if the trial is invalid.
-    async fn fail(&mut self, failure: Failure, leadership: Leadership) -> Result<Option<Failover>, Error> {
+    async fn fail(
+        &mut self,
+        failure: FailureKind,
+        leadership: Leadership,
+    ) -> Result<Option<Failover>, Error> {
         let heartbeat_ns = self.cluster.timing.heartbeat.as_nanos() as u64;
         let heard_ns = match self.short_logs {
             // An election does not end at the time of a heartbeat, so the first interval after it does not count.
@@ -132,7 +136,7 @@ impl<'c> Trials<'c> {
     /// Injects the failure and waits until a write succeeds and a follower knows the new leader.
     async fn observe(
         &mut self,
-        failure: Failure,
+        failure: FailureKind,
         leadership: Leadership,
         moment_ns: u64,
     ) -> Result<Option<Failover>, Error> {

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 use super::{Pictures, folded};
 use crate::page::Column::{Number, Text};
-use crate::tune::{Elections, Failure, Source, Spread, Tuning, labels};
+use crate::tune::{Elections, FailureKind, Source, Spread, Tuning, labels};
 use crate::wording::{duration_or_dash, grouped};
 
 pub(super) fn section(tuning: &Tuning, pictures: &Pictures<'_>) -> Markup {
@@ -47,15 +47,15 @@ pub(super) fn section(tuning: &Tuning, pictures: &Pictures<'_>) -> Markup {
 
 /// What happened to leaders, as part of a sentence.
 fn failures(tuning: &Tuning) -> String {
-    let has = |failure: &Failure| {
+    let has = |failure: &FailureKind| {
         let mut settings = tuning.settings.iter();
         settings.any(|one| Source::ALL.iter().any(|source| one.elections(*source).contains_key(failure)))
     };
-    let texts = Failure::ALL.into_iter().filter(has).map(|failure| match failure {
-        Failure::Kill => "killed",
-        Failure::Pause => "paused",
-        Failure::CutOff => "partitioned from the other nodes",
-        Failure::Slow => "slowed down (its links were delayed by the longest timeout)",
+    let texts = FailureKind::ALL.into_iter().filter(has).map(|failure| match failure {
+        FailureKind::Kill => "killed",
+        FailureKind::Pause => "paused",
+        FailureKind::CutOff => "partitioned from the other nodes",
+        FailureKind::Slow => "slowed down (its links were delayed by the longest timeout)",
     });
     let texts: Vec<&str> = texts.collect();
     match texts.split_last() {

@@ -8,7 +8,7 @@ mod settings;
 
 use maud::{Markup, html};
 
-use super::{NetworkFacts, Section, Tuning, labels};
+use super::{NetworkFacts, Tuning, labels};
 use crate::page::Column::{Number, Text};
 use crate::page::{SCRIPT, STYLE, command, document, facts, folded, picture, table};
 use crate::plot::Plot;
@@ -19,13 +19,13 @@ const PICTURES_BYTES_MAX: usize = 1_400_000;
 /// A larger matrix is only in `tune.json`.
 const MATRIX_MAX: usize = 15;
 
-pub(super) fn html(tuning: &Tuning, plots: &[Plot], has_simulated: bool, sections: &[Section]) -> String {
+pub(super) fn html(tuning: &Tuning, plots: &[Plot], has_simulated: bool) -> String {
     let title = match &tuning.recommendation {
         Some(one) => format!("{} · election timeouts of {}", labels::timeout(&one.timing), tuning.system),
         None => format!("election timeouts of {}", tuning.system),
     };
     let pictures = Pictures::of(plots);
-    let (diagnosis, sections) = super::section::split(sections);
+    let (diagnosis, sections) = super::section::split(&tuning.sections);
     let main = html! {
         (recommendation::diagnosis(diagnosis))
         (recommendation::section(tuning))
@@ -129,7 +129,7 @@ mod tests {
 
     fn page(tuning: &Tuning) -> String {
         let trials: Vec<Trial> = Source::ALL.map(|source| sample::trials(tuning, source)).concat();
-        html(tuning, &plot::draw(tuning, &trials).expect("plots"), true, &[])
+        html(tuning, &plot::draw(tuning, &trials).expect("plots"), true)
     }
 
     #[test]

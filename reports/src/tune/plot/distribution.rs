@@ -10,7 +10,7 @@ use crate::plot::palette::{INK, LINES, QUIET};
 use crate::plot::panel::{Names, Panel, sheet};
 use crate::plot::scene::Scene;
 use crate::tune::statistics::quantile;
-use crate::tune::{Failure, Source, Trial, Tuning, labels};
+use crate::tune::{FailureKind, Source, Trial, Tuning, labels};
 
 /// More panels are unreadable. The recommended setting and those that no other dominates come first.
 const PANELS_MAX: usize = 24;
@@ -69,7 +69,7 @@ fn scene(tuning: &Tuning, samples: &Samples, shown: &[usize], title: &str) -> Op
         let panel = Panel::new(&mut scene, area, [times, Axis::SHARES], Names { title: &title, x, y: "" });
         // Dashed lines come last, or solid ones would hide them where both agree.
         for source in Source::ALL {
-            for (failure, color) in Failure::ALL.into_iter().zip(LINES) {
+            for (failure, color) in FailureKind::ALL.into_iter().zip(LINES) {
                 let Some(sample) = samples.get(&(setting, source, failure)) else { continue };
                 let (line, band) = sample.curve(points);
                 match source {
@@ -95,7 +95,7 @@ fn time_axis(samples: &Samples) -> Option<Axis> {
 
 fn entries(samples: &Samples) -> Vec<Entry> {
     let has = |wanted: Source| samples.keys().any(|(_, source, _)| *source == wanted);
-    let failures = Failure::ALL.into_iter().zip(LINES);
+    let failures = FailureKind::ALL.into_iter().zip(LINES);
     let failures = failures.filter(|(wanted, _)| samples.keys().any(|(.., failure)| failure == wanted));
     let mut entries: Vec<Entry> =
         failures.map(|(failure, color)| (labels::failure(failure).to_owned(), Look::Solid, color)).collect();

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::tune::statistics::share_interval;
-use crate::tune::{Failure, Source, Trial};
+use crate::tune::{FailureKind, Source, Trial};
 
 /// Samples by setting, source and failure.
-pub(super) type Samples = BTreeMap<(usize, Source, Failure), Sample>;
+pub(super) type Samples = BTreeMap<(usize, Source, FailureKind), Sample>;
 
 /// When an event happened in the trials of one setting, source and failure.
 #[derive(Debug, Clone, Default)]
@@ -61,7 +61,7 @@ mod tests {
         let trial = |number: u64| Trial {
             setting: 0,
             source: Source::Real,
-            failure: Failure::Kill,
+            failure: FailureKind::Kill,
             number,
             detected_ms: None,
             heartbeat_ms: (number >= never).then_some((count - number) as f64),
@@ -70,7 +70,7 @@ mod tests {
             split_votes: 0,
         };
         let trials: Vec<Trial> = (0..count).map(trial).collect();
-        of(&trials, |trial| trial.heartbeat_ms)[&(0, Source::Real, Failure::Kill)].clone()
+        of(&trials, |trial| trial.heartbeat_ms)[&(0, Source::Real, FailureKind::Kill)].clone()
     }
 
     #[test]

@@ -7,7 +7,7 @@ use rafture::for_xtask::{unwritable, watch_interrupt};
 use rafture_nemesis::disk;
 use rafture_nemesis::duration::Span;
 use rafture_reports::store::create_folders;
-use rafture_reports::tune::{Failure, Timing, Trial};
+use rafture_reports::tune::{FailureKind, Timing, Trial};
 use rafture_simulated_node::elections::Delay;
 use rafture_tune::{Measured, Network, Progress, TrialPlan, slower_disk};
 
@@ -55,7 +55,7 @@ pub(super) fn measure(
             system: "rafture".into(),
             nodes: NODES,
             timings: timings.to_vec(),
-            failures: vec![Failure::Kill],
+            failures: vec![FailureKind::Kill],
             trials,
             disks: missing.is_none().then(|| slower_disk(sync)),
             links: network(link).conditions(NODES),

@@ -80,7 +80,7 @@ impl Curve {
         let trials = if self.is_random() { trials } else { trials.min(TRIALS_WITHOUT_RANDOMNESS) };
         let found = simulate(&setup, LeaderFault::Kill, seed(base_seed, index, 16), trials);
         let record =
-            |(number, trial)| Some(record(trial?, Source::Simulated, index, tune::Failure::Kill, number));
+            |(number, trial)| Some(record(trial?, Source::Simulated, index, tune::FailureKind::Kill, number));
         (0..).zip(found).filter_map(record).collect()
     }
 }
