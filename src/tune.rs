@@ -17,7 +17,7 @@ use crate::{interrupt, run, screen};
 pub(crate) fn tune(arguments: &TuneArguments) -> Result<Verdict, Error> {
     let (began, started) = (Instant::now(), SystemTime::now());
     let plan = arguments.plan(run::pairs("option", &arguments.option)?)?;
-    run::warn(plan.system.warnings());
+    run::warn(plan.system.profile().warnings.clone());
     if !plan.is_simulated_only {
         run::packages::install_system(&plan.system_name)?;
         run::process::prepare_run(arguments.network);

@@ -1,7 +1,6 @@
 //! Starts a cluster of a system under test, for `rafture run`, `tune` and `bench`.
 //!
 //! `rafture-workloads` knows the systems, and `rafture-nemesis` runs processes. Neither imports the other, so this crate joins them.
-//! It is internal: any release may change it.
 //!
 //! | module | content |
 //! |---|---|

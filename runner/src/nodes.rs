@@ -18,19 +18,9 @@ pub fn settings(rafture: &Path, timeout: (Duration, Duration), heartbeat: Durati
         rafture: rafture.to_owned(),
         election_timeout: timeout,
         heartbeat,
-        pre_vote: None,
         seed,
-        defect: None,
-        workload: String::new(),
-        traced: false,
-        changes_members: false,
-        joins: false,
-        restarts: None,
-        is_emulated: false,
-        varies: false,
         has_correct_clocks: true,
-        audits_disks: false,
-        has_late_messages: false,
+        ..Settings::default()
     }
 }
 

@@ -25,10 +25,13 @@ pub async fn start_nodes<E: From<StartFailure>>(
     layout: &Layout,
     start: impl FnMut(usize) -> Result<(), E>,
 ) -> Result<(), E> {
-    let limit = system.start_timeout();
-    let before = timeout(limit, system.before_start(layout)).await;
-    let before = before.unwrap_or_else(|_| Err(format!("a step before the start takes more than {limit:?}")));
-    before.map_err(|error| StartFailure(format!("the cluster did not start: {error}")))?;
+    let limit = system.profile().start_timeout;
+    if let Some(described) = system.described() {
+        let before = timeout(limit, described.before_start(layout)).await;
+        let before =
+            before.unwrap_or_else(|_| Err(format!("a step before the start takes more than {limit:?}")));
+        before.map_err(|error| StartFailure(format!("the cluster did not start: {error}")))?;
+    }
     systems::start_cluster(system, layout, start).await
 }
 

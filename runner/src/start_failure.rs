@@ -61,7 +61,7 @@ pub(super) async fn explain(
         Some(_) => format!("the logs are in `{}`", folder.display()),
         None => "`rafture run` with the same `--system` keeps the whole logs".into(),
     };
-    let is_described = system.as_description().is_some();
+    let is_described = system.described().is_some();
     let slow = if is_described { "; if it only starts slowly, raise `start.timeout`" } else { "" };
     format!("{} (hint: {hint}{slow})", parts.join("; "))
 }
@@ -71,7 +71,7 @@ async fn answer(system: &dyn System, node: &NodeLayout, status: Option<Status>) 
     let asking = async {
         match (system.complaint(node).await, status) {
             (Some(complaint), _) => complaint,
-            (None, Some(_)) if system.leadership() == Leadership::Inferred => "it is ready".into(),
+            (None, Some(_)) if system.profile().leadership == Leadership::Inferred => "it is ready".into(),
             (None, Some(Status { leads: true, .. })) => "it leads".into(),
             // A system without terms has one of these.
             (None, Some(Status { term: 0 | 1, .. })) => "it does not lead".into(),

@@ -157,7 +157,7 @@ fn check(arguments: &BenchArguments) -> Result<(), Error> {
     for name in &arguments.system {
         crate::run::packages::install_system(name)?;
         let system = systems::named(name).map_err(Error::Argument)?;
-        crate::run::warn(system.warnings());
+        crate::run::warn(system.profile().warnings.clone());
         if let Some(missing) = system.missing_requirement() {
             return Err(Error::MissingRequirement(format!("`{name}` cannot run here: {missing}")));
         }

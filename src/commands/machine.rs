@@ -50,12 +50,12 @@ pub(crate) struct DoctorArguments {
 pub(crate) fn systems() {
     println!("systems");
     for system in systems::all().into_iter().chain(SHIPPED.iter().map(Shipped::system)) {
-        println!("  {:<14} {}", system.name(), system.summary());
-        for option in system.options() {
+        println!("  {:<14} {}", system.name(), system.profile().summary);
+        for option in &system.profile().options {
             println!("  {:<14} --option {}={}: {}", "", option.name, option.values.join("|"), option.summary);
         }
-        if !system.usual_run().is_empty() {
-            println!("  {:<14} without other flags: {}", "", system.usual_run());
+        if !system.profile().usual_run.is_empty() {
+            println!("  {:<14} without other flags: {}", "", system.profile().usual_run);
         }
         if let Some(shipped) = Shipped::named(system.name()) {
             println!("  {:<14} install: {}", "", shipped.install());
@@ -95,15 +95,15 @@ pub(crate) fn doctor(arguments: &DoctorArguments) -> Result<Verdict, Error> {
     }
     if let Some(description) = &arguments.description {
         packages::install_system(description)?;
+        // A server whose protocol is built in has no responses that a description could have got wrong.
+        if let Ok(Some(package)) = Package::named(description)
+            && systems::named(description).is_ok_and(|system| !system.profile().has_described_responses)
+        {
+            warn(arguments.workload.iter().map(|_| no_effect("workload", "with a version of this system")));
+            println!("yes {description:<20} is installed as {}", package.program().display());
+            return Ok(Verdict::Valid);
+        }
         if !systems::described::is_description(description) {
-            // A built-in system has no parts that a user could have described wrongly.
-            if let Ok(Some(package)) = Package::named(description) {
-                let unused =
-                    arguments.workload.iter().map(|_| no_effect("workload", "without a description"));
-                warn(unused);
-                println!("yes {description:<20} is installed as {}", package.program().display());
-                return Ok(Verdict::Valid);
-            }
             let hint = "hint: a file that ends with `.toml`, or a name such as `consul`";
             return Err(Error::Argument(format!("`{description}` is no description ({hint})")));
         }

@@ -31,16 +31,16 @@ const CHANGES: [fn(&Value, &Value) -> Value; 6] = [
 #[derive(Debug, Default)]
 pub(crate) struct Sight {
     /// The kinds of operations for which it has rejected one.
-    pub(crate) rejected: Vec<&'static str>,
+    pub(crate) rejected: Vec<String>,
     /// Those for which it has rejected none.
-    pub(crate) accepted: Vec<&'static str>,
+    pub(crate) accepted: Vec<String>,
 }
 
 impl OwnChecker<'_> {
     /// `history` must be valid.
     pub(crate) fn sight(&self, history: &History) -> Sight {
         let (mut history, mut sight) = (self.shortened(history), Sight::default());
-        for &f in self.workload.operations() {
+        for f in self.workload.operations() {
             let is_kind = |one: &Operation| one.outcome == Outcome::Ok && history.f(one) == f;
             let places =
                 Vec::from_iter((0..history.operations.len()).filter(|&at| is_kind(&history.operations[at])));
@@ -62,7 +62,7 @@ impl OwnChecker<'_> {
                 is_rejected
             });
             if is_rejected { &mut sight.rejected } else { &mut sight.accepted }
-                .extend(places.first().map(|_| f));
+                .extend(places.first().map(|_| f.to_owned()));
         }
         sight
     }
@@ -191,7 +191,7 @@ mod tests {
     use std::time::Duration;
 
     use rafture_checker::history::Reader;
-    use rafture_workloads::systems::{self, described::own};
+    use rafture_workloads::systems::{self, described::Described};
 
     use super::*;
 
@@ -227,7 +227,10 @@ mod tests {
             let text = include_str!("../../tests/programs/own_workloads.toml");
             std::fs::write(&file, text.replace(r#"check = ["python3", "check.py"]"#, &judge))
                 .expect("a file");
-            let workloads = own::all(&*systems::named(&file.to_string_lossy()).expect("a description"));
+            let workloads = systems::named(&file.to_string_lossy())
+                .expect("a description")
+                .described()
+                .map_or_else(Vec::new, Described::workloads);
             let workload = workloads.iter().find(|one| one.name() == "checked").expect("a workload");
             let checker = OwnChecker::start(workload, Duration::from_secs(60)).expect("a checker");
             assert_eq!(checker.sees_lost_data(&history), sees, "{judge}");

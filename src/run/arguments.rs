@@ -262,7 +262,7 @@ impl Arguments {
 
     /// Whether the nodes write traces that are read during the run. Those of other machines would have to be copied here.
     pub(super) fn reads_traces(&self, system: &dyn System) -> bool {
-        system.writes_traces() && self.hosts.is_none()
+        system.profile().writes_traces && self.hosts.is_none()
     }
 
     /// The longest election timeout of the system in this run, if it is known.

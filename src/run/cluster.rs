@@ -13,8 +13,8 @@ use rafture_nemesis::process::NodeSpec;
 use rafture_nemesis::short_path::ShortPath;
 pub(super) use rafture_runner::layout;
 use rafture_runner::{self as launcher, node_spec};
+use rafture_workloads::systems::described::Described;
 use rafture_workloads::systems::described::groups::Outline;
-use rafture_workloads::systems::described::operator;
 use rafture_workloads::systems::{self, Layout, Settings, Status, System};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
@@ -45,8 +45,7 @@ impl TestCluster {
     ) -> Result<TestCluster, Error> {
         let nodes = folder.canonicalize()?.join("nodes");
         let mut layout = launcher::layout_on(&hosts, plan.arguments.nodes, &nodes);
-        let may_have_sockets =
-            system.as_description().is_some() && !hosts.is_remote() && !plan.arguments.exact;
+        let may_have_sockets = system.described().is_some() && !hosts.is_remote() && !plan.arguments.exact;
         let short_path = may_have_sockets.then(|| ShortPath::of(&nodes)).flatten();
         std::fs::create_dir_all(&nodes).map_err(|source| Error::UnwritableFile(nodes, source))?;
         let folders: Vec<PathBuf> = layout.nodes.iter().map(|node| node.folder.clone()).collect();
@@ -60,7 +59,7 @@ impl TestCluster {
         let settings = Settings { traced: !hosts.is_remote(), ..settings(plan, &rafture) };
         let mut specs: Vec<NodeSpec> =
             (0..plan.arguments.nodes).map(|node| node_spec(&*system, node, &layout, &settings)).collect();
-        if system.has_planted_bugs() && settings.traced && !plan.has_self_checks() {
+        if system.profile().has_planted_bugs && settings.traced && !plan.has_self_checks() {
             for arguments in specs.iter_mut().flat_map(|spec| [&mut spec.arguments, &mut spec.joining]) {
                 arguments.extend(["--self-checks", "off"].map(Into::into));
             }
@@ -89,11 +88,11 @@ impl TestCluster {
         std::fs::write(&file, String::from_iter(specs.iter().map(line)))
             .map_err(|source| Error::UnwritableFile(file, source))?;
         let mut cluster = launcher::cluster::<Error>(hosts, specs, plan.schedule.needs(Requirement::Fuse))?;
-        if !system.has_planted_bugs() {
-            cluster.read_log_files(&operator::log_files(&*system))?;
+        if !system.profile().has_planted_bugs {
+            cluster.read_log_files(&system.profile().log_files)?;
         }
         if let Some(disks) = &mut cluster.disks {
-            if system.has_strict_disk() {
+            if system.profile().has_strict_disk {
                 disks.set_unordered();
             }
             (0..plan.arguments.nodes).for_each(|node| disks.select_files(node, &plan.arguments.files));
@@ -112,10 +111,10 @@ impl TestCluster {
         start_nodes(system, layout, cluster).await?;
         let folders = cluster.folders();
         let (began, mut first_response) = (Instant::now(), None);
-        let mut restart_after = system.restarts_silent_nodes_after();
+        let mut restart_after = system.profile().restarts_silent_nodes_after;
         let find_leader = |statuses: &[Option<Status>]| {
             check_alive(cluster)?;
-            operator::client_failure(system).map(Error::Cluster).map_or(Ok(()), Err)?;
+            system.described().and_then(Described::client_failure).map(Error::Cluster).map_or(Ok(()), Err)?;
             let leader = systems::leader_of(statuses);
             if leader.is_none() && statuses.iter().any(Option::is_some) {
                 let waited = first_response.get_or_insert_with(Instant::now).elapsed();
@@ -129,14 +128,17 @@ impl TestCluster {
             }
             // A node that fails later in its first start would look like a crash. But a witness may never listen for clients.
             let is_late = |node: usize| {
-                let is_early = began.elapsed() < system.start_timeout() / 2;
+                let is_early = began.elapsed() < system.profile().start_timeout / 2;
                 statuses[node].is_none() && (cluster.is_in_setup(node) || is_early && !cluster.listens(node))
             };
             Ok::<_, Error>(
-                leader.filter(|_| !(system.as_description().is_some() && (0..statuses.len()).any(is_late))),
+                leader.filter(|_| {
+                    !(system.profile().has_described_responses && (0..statuses.len()).any(is_late))
+                }),
             )
         };
-        launcher::await_ready(system, layout, Some(&folders), system.start_timeout(), find_leader).await?;
+        launcher::await_ready(system, layout, Some(&folders), system.profile().start_timeout, find_leader)
+            .await?;
         // In production, the kernel has written the first files of a cluster long before the first fault.
         cluster.disks.as_ref().map_or(Ok(()), |disks| Ok(disks.write_back()?))
     }
@@ -152,7 +154,11 @@ async fn start_nodes(system: &dyn System, layout: &Layout, cluster: &mut Cluster
             Ok(started) => return started,
             Err(_) => {
                 check_alive(&mut cluster.borrow_mut())?;
-                operator::client_failure(system).map(Error::Cluster).map_or(Ok(()), Err)?;
+                system
+                    .described()
+                    .and_then(Described::client_failure)
+                    .map(Error::Cluster)
+                    .map_or(Ok(()), Err)?;
             }
         }
     }

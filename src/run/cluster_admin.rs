@@ -19,7 +19,7 @@ use rafture_workloads::load::fill_log;
 use rafture_workloads::observer::Observer;
 use rafture_workloads::recorder::Recorder;
 use rafture_workloads::systems::described::groups::{Groups, Outline, Subject};
-use rafture_workloads::systems::described::operator::{self, Affects, FaultStep, NodeFact, Operator};
+use rafture_workloads::systems::described::operator::{Affects, FaultStep, NodeFact, Operator};
 use rafture_workloads::systems::{self, Layout, Leadership, Status, System};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::sleep;
@@ -140,7 +140,7 @@ impl SystemAdmin {
     }
 
     fn line_of(&self, fact: NodeFact) -> Option<TriggerEvent> {
-        Some(TriggerEvent::Log(operator::log_facts(&*self.system).line_of(fact)?.into()))
+        Some(TriggerEvent::Log(self.system.profile().log_facts.line_of(fact)?.into()))
     }
 
     async fn statuses(&self) -> Vec<Option<Status>> {
@@ -153,7 +153,7 @@ impl SystemAdmin {
     fn leader(&self, statuses: &[Option<Status>]) -> Option<usize> {
         let (node, leader) = systems::leader_of(statuses)?;
         let mut leading = statuses.iter().flatten().filter(|status| status.leads);
-        if self.system.leadership() == Leadership::Reported {
+        if self.system.profile().leadership == Leadership::Reported {
             return (leading.filter(|status| status.term == leader.term).count() == 1).then_some(node);
         }
         // Where every node serves, one of them may seem to be alone for a moment, because the others are slow or idle.
@@ -165,7 +165,7 @@ impl SystemAdmin {
 
     async fn find_roles(&self) -> Roles {
         let has_no_roles =
-            self.layout.nodes.len() > 1 && matches!(self.system.leadership(), Leadership::Unknown(_));
+            self.layout.nodes.len() > 1 && matches!(self.system.profile().leadership, Leadership::Unknown(_));
         if has_no_roles || self.has_unknown_role {
             return Roles::default();
         }
@@ -190,7 +190,7 @@ impl SystemAdmin {
 
     /// Asks the nodes that are starting whether they are ready, again and again. Never ends.
     pub(super) async fn watch_starts(&self, starts: &Starts) {
-        starts.allow(self.system.start_timeout());
+        starts.allow(self.system.profile().start_timeout);
         loop {
             for node in starts.pending() {
                 let asked = Instant::now();
@@ -384,7 +384,7 @@ impl ClusterAdmin for SystemAdmin {
     }
 
     fn reports_leader(&self) -> bool {
-        self.system.leadership() == Leadership::Reported
+        self.system.profile().leadership == Leadership::Reported
     }
 
     fn command_time(&self) -> Duration {
@@ -392,20 +392,20 @@ impl ClusterAdmin for SystemAdmin {
     }
 
     fn adds_running_nodes(&self) -> bool {
-        self.system.adds_running_nodes()
+        self.system.profile().adds_running_nodes
     }
 
     fn own_fault(&self, name: &str) -> Option<OwnFault> {
         let (number, fault) =
-            operator::faults(&*self.system).into_iter().enumerate().find(|(_, fault)| fault.name == name)?;
+            self.system.profile().own_faults.iter().enumerate().find(|(_, fault)| fault.name == name)?;
         Some(OwnFault {
             number,
-            apply: fault.apply,
-            undo: fault.undo,
+            apply: fault.apply.clone(),
+            undo: fault.undo.clone(),
             has_proof: fault.proof.is_some(),
             affects_targets: fault.affects != Affects::Nothing,
             affects_cluster: fault.affects == Affects::Cluster,
-            healing_time: self.system.start_timeout().min(UNDO_TIME_MAX),
+            healing_time: self.system.profile().start_timeout.min(UNDO_TIME_MAX),
         })
     }
 

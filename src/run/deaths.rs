@@ -8,7 +8,6 @@ use rafture_nemesis::cluster::{DeadThread, REPLACED};
 use rafture_nemesis::logs::Cause;
 use rafture_reports::results::violations::{Kind, Violation};
 use rafture_workloads::systems::System;
-use rafture_workloads::systems::described::operator;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::TestCluster;
@@ -62,7 +61,7 @@ impl Deaths {
         let silent =
             (0..cluster.len()).filter(|&node| !cluster.has_logged(node)).map(|node| cluster.name(node));
         let silent = Vec::from_iter(silent).join(" ");
-        if !silent.is_empty() && system.as_description().is_some() && !cluster.hosts.is_remote() {
+        if !silent.is_empty() && system.profile().has_described_responses && !cluster.hosts.is_remote() {
             deaths.remarks.push(format!(
                 "{silent} wrote no log, so a dead thread or a fatal line may have gone unseen (hint: `logs` in the description names log files)"
             ));
@@ -70,7 +69,9 @@ impl Deaths {
         for (node, folder) in cluster.folders().iter().enumerate() {
             let replaced = (1..).map(|number| folder.join(format!("{REPLACED}{number}")));
             let folders = replaced.take_while(|folder| Path::exists(folder)).chain([folder.clone()]);
-            for lines in folders.flat_map(|folder| operator::fatal_lines(&**system, &folder)) {
+            for lines in folders
+                .flat_map(|folder| system.described().map_or_else(Vec::new, |one| one.fatal_lines(&folder)))
+            {
                 deaths.add_fatal(cluster.name(node), &Vec::from_iter(lines.iter().map(String::as_str)));
             }
         }
@@ -111,7 +112,7 @@ impl Deaths {
 
 /// Why a dead thread is no violation, if the description says so.
 pub(super) fn harmless(system: &dyn System, dead: &DeadThread) -> Option<String> {
-    operator::harmless(system, &[&dead.line, &dead.cause.to_string()])
+    system.described()?.harmless(&[&dead.line, &dead.cause.to_string()])
 }
 
 fn violation(cause: &Cause, node: &str, sentence: &str) -> Violation {

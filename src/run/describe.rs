@@ -11,7 +11,6 @@ use rafture_reports::results::{Results, StoredChecks};
 use rafture_reports::store::UtcTime;
 use rafture_reports::{answer_after_losses, story};
 use rafture_workloads::systems::System;
-use rafture_workloads::systems::guarantees::Guarantees;
 use rafture_workloads::systems::package::Package;
 
 use super::history::read_checked;
@@ -92,9 +91,13 @@ pub(super) fn describe(
 
 /// What the program of the system says about its version, in one line.
 pub(super) fn version(plan: &RunPlan, system: &dyn System) -> Option<String> {
-    let Some(usual) = system.program() else {
+    let Some(usual) = system.profile().program.clone() else {
         let named = || Some(Package::named(&plan.arguments.system).ok()??.title());
-        return system.version().or_else(named).filter(|_| plan.arguments.program.is_none());
+        return system
+            .described()
+            .and_then(|one| one.version())
+            .or_else(named)
+            .filter(|_| plan.arguments.program.is_none());
     };
     let program = plan.arguments.program.clone().unwrap_or(usual);
     let output = Command::new(program).arg("--version").output().ok()?;
@@ -113,7 +116,7 @@ fn answer(evidence: &Evidence, checkers: &StoredChecks) -> Option<String> {
 /// What a reader must know about the options, the names and the leaders of the run, and what its seed repeats.
 fn note(evidence: &Evidence, system: &dyn System, verdict: Verdict) -> String {
     let arguments = &evidence.arguments;
-    let given_up = Guarantees::of(system).options.into_iter();
+    let given_up = system.profile().guarantees.options.clone().into_iter();
     let given_up =
         given_up.filter(|(option, _)| verdict == Verdict::Invalid && arguments.options.contains(option));
     let given_up = given_up.map(|(option, what)| {

@@ -59,7 +59,7 @@ pub(super) fn writes_once(
     let is_strict =
         |model| model != ModelKind::Etcd && arguments.consistency_of(model) == Consistency::strongest(model);
     // A program of the user may know no other requests than those of its workload.
-    let has_registers = !arguments.system.is_description()
+    let has_registers = !system.profile().has_described_responses
         || models().any(|model| matches!(model, ModelKind::Register | ModelKind::CasRegister));
     let is_allowed = recovery::allows_other_writes(arguments) && arguments.model.is_none();
     is_allowed && has_registers && models().all(is_strict) && WriteOnce::is_possible(system)
@@ -128,7 +128,7 @@ impl Live<'_> {
         if let Some(groups) = self.groups.as_ref().filter(|_| plan.arguments.has_observer()) {
             observation::await_groups(groups, &present, plan, system, quiet).await;
         }
-        if plan.arguments.has_observer() && system.promises().has(Promise::State) {
+        if plan.arguments.has_observer() && system.profile().promises.has(Promise::State) {
             let limit = 2 * plan.arguments.longest_outage();
             ending.replicas = load::compare_replicas(system, layout, workloads, keys, limit).await;
         }

@@ -127,7 +127,8 @@ fn programs(plan: &RunPlan, system: &dyn System, rafture: &Path) -> Result<Vec<P
     let arguments = &plan.arguments;
     let launch = preview_launch(plan, system, rafture);
     let scripted = launch.setup.split_whitespace().map(str::to_owned);
-    let words = launch.arguments.into_iter().chain(system.client_command().iter().cloned()).chain(scripted);
+    let words =
+        launch.arguments.into_iter().chain(system.profile().client_command.iter().cloned()).chain(scripted);
     let mut programs: Vec<PathBuf> =
         words.map(PathBuf::from).chain([launch.program, arguments.system.without_version().into()]).collect();
     programs.extend(arguments.program.iter().cloned().chain(arguments.upgrade_program()?));
@@ -245,7 +246,11 @@ impl Recorded {
             request: &self.request,
             disturbance: disturb.unwrap_or(0),
             limit: self.plan.time_limit()
-                + self.plan.arguments.configured_system().map_or(Duration::ZERO, |one| one.start_timeout())
+                + self
+                    .plan
+                    .arguments
+                    .configured_system()
+                    .map_or(Duration::ZERO, |one| one.profile().start_timeout)
                 + recovery_time.0
                 + self.plan.arguments.longest_outage()
                 + EXTRA_TIME,

@@ -188,7 +188,7 @@ impl Live<'_> {
         };
         let has_writes = workloads.iter().any(|workload| writes(&**workload));
         let has_begun = || if has_writes { recorder.changes() > 0 } else { recorder.has_served(0) };
-        let limit = self.system.start_timeout();
+        let limit = self.system.profile().start_timeout;
         self.progress.phase.set("waiting for the first write");
         let waiting = async {
             for turn in 1.. {
@@ -236,7 +236,7 @@ impl Live<'_> {
     }
 
     fn may_start_slowly(&self) -> bool {
-        !self.system.promises().has(Promise::QuickRecovery)
+        !self.system.profile().promises.has(Promise::QuickRecovery)
     }
 
     /// Passes a step of a fault on to the observer, the progress line and the history.
@@ -323,7 +323,7 @@ impl Live<'_> {
         record.deaths = deaths?;
         record.online = written.map_err(|source| Error::UnwritableFile(path, source))?;
         observed.map_err(|source| Error::UnwritableFile(folder.join(SAMPLES), source))?;
-        if !self.system.has_planted_bugs() || plan.arguments.hosts.is_some() {
+        if !self.system.profile().has_planted_bugs || plan.arguments.hosts.is_some() {
             let reigns = self
                 .groups
                 .iter()

@@ -56,7 +56,7 @@ pub(crate) fn name(feature: &str) -> &str {
 
 /// The faults that a system gets only if the user asks for them.
 pub(crate) fn avoided(system: &dyn System) -> Vec<FaultSpec> {
-    system.avoided_faults().iter().map(|text| FaultSpec::recorded(text)).collect()
+    system.profile().avoided_faults.iter().map(|text| FaultSpec::recorded(text)).collect()
 }
 
 /// Those of these faults that a situation may aim at any node.

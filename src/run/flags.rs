@@ -229,7 +229,7 @@ fn parse(flags: &[Flag]) -> Result<Arguments, clap::Error> {
 /// The usual flags of the system of `given`, as far as they fit its schedule and its workload, if that was chosen.
 fn usual(given: &Arguments, has_workload: bool) -> Result<Vec<Flag>, clap::Error> {
     let system = systems::named(&given.system);
-    let line = system.as_ref().map_or("", |system| system.usual_run()).split_whitespace();
+    let line = system.as_ref().map_or("", |system| &system.profile().usual_run).split_whitespace();
     let line = all().try_get_matches_from(once("run").chain(line));
     let mut flags = line.and_then(|line| typed(&line)).map_err(|error| {
         let error = error.to_string();

@@ -16,7 +16,6 @@ use rafture_workloads::history_writer::{HistoryWriter, OnlineChecks};
 use rafture_workloads::observer::Observer;
 use rafture_workloads::recorder::Recorder;
 use rafture_workloads::systems::described::groups::Groups;
-use rafture_workloads::systems::described::operator;
 use rafture_workloads::systems::described::own::OwnWorkload;
 use rafture_workloads::systems::{Layout, System};
 use rafture_workloads::workload::Workload;
@@ -200,7 +199,8 @@ impl<'a> Live<'a> {
             halt.any.send_replace(true);
         };
         let client = async {
-            halt.client_failure.replace(Some(operator::await_client_failure(*system).await));
+            let Some(described) = system.described() else { return std::future::pending().await };
+            halt.client_failure.replace(Some(described.await_client_failure().await));
             halt.any.send_replace(true);
         };
         let answers = async {
@@ -209,7 +209,7 @@ impl<'a> Live<'a> {
             }
         };
         let self_checks = async {
-            if plan.arguments.fails_fast() && system.writes_traces() {
+            if plan.arguments.fails_fast() && system.profile().writes_traces {
                 await_failed_self_check(&self.node_folders).await;
                 halt.any.send_replace(true);
             }
@@ -243,7 +243,7 @@ fn online_checks(plan: &RunPlan, workloads: &[Box<dyn Workload>]) -> OnlineCheck
         let is_online = is_strongest
             && plan.arguments.model.is_none()
             && workload.as_own().is_none_or(OwnWorkload::has_only_built_in_model);
-        (workload.name(), OnlineChecker::for_model(model).filter(|_| is_online))
+        (workload.name().to_owned(), OnlineChecker::for_model(model).filter(|_| is_online))
     });
     checks.collect()
 }

@@ -359,7 +359,7 @@ fn check_requirements(plan: &RunPlan, system: &dyn System) -> Result<Hosts, Erro
             "the nodes have no host names here: {error} (hint: give them addresses, such as `{{peer}}`)"
         );
     }
-    if !system.supports_proxies()
+    if !system.profile().supports_proxies
         && let Some(reason) = hosts.missing_namespaces()
     {
         return missing(format!("`{}` cannot run here: {reason}", plan.arguments.system));

@@ -37,7 +37,7 @@ pub(super) fn is_observed(arguments: &Arguments, system: &dyn System) -> bool {
 /// Whether the data of the nodes can be compared at the end. `--observer off` turns that off, too.
 pub(super) fn can_compare_replicas(system: &dyn System, nodes: usize) -> bool {
     let layout = preview_layout(nodes);
-    system.promises().has(Promise::State)
+    system.profile().promises.has(Promise::State)
         && (0..nodes).any(|node| system.local_reader(Arc::clone(&layout), node).is_some())
 }
 
@@ -76,7 +76,7 @@ pub(super) fn start(
 
 /// How long a healthy node may stay behind without any progress, apart from the delays of this machine.
 pub(super) fn catch_up_limit(arguments: &Arguments, system: &dyn System) -> Duration {
-    let is_quick = system.promises().has(Promise::QuickRecovery) && arguments.serve_within.is_none();
+    let is_quick = system.profile().promises.has(Promise::QuickRecovery) && arguments.serve_within.is_none();
     match arguments.election_timeout_of(system).filter(|_| is_quick) {
         Some(election) => QUICK_MIN.max(QUICK_ELECTIONS * election),
         // A leader may wait for a node that was away for about as long as that lasted.
@@ -93,7 +93,7 @@ pub(super) async fn await_catching_up(
     system: &dyn System,
     quiet: &Quiet<'_>,
 ) -> Vec<String> {
-    let Some(goal) = observer.progress().filter(|_| system.promises().has(Promise::CatchUp)) else {
+    let Some(goal) = observer.progress().filter(|_| system.profile().promises.has(Promise::CatchUp)) else {
         return Vec::new();
     };
     let waiting = async {

@@ -12,7 +12,7 @@ use rafture_reports::{FaultSpan, RunFolder};
 use rafture_types::topology::Connectivity;
 use rafture_workloads::systems::System;
 use rafture_workloads::systems::described::groups::Groups;
-use rafture_workloads::systems::described::operator::{LogFacts, NodeFact, log_facts};
+use rafture_workloads::systems::described::operator::{LogFacts, NodeFact};
 
 use super::record::Record;
 use super::traces::{Traces, node_of};
@@ -39,14 +39,14 @@ pub(super) fn of_visits(
     let (mut visits, mut reports) = (record.visits.clone(), Reports::default());
     let wanted = BTreeSet::from_iter(visits.iter().filter_map(|visit| visit.proof));
     if let Some(traces) = traces.filter(|_| !wanted.is_empty()) {
-        reports.read_logs(&log_facts(system), run, record);
+        reports.read_logs(&system.profile().log_facts, run, record);
         for (name, trace) in traces {
             // Only a truncation needs the entries, which are most of a trace.
             let only = (!wanted.contains(&Proof::TruncatedLog)).then(|| trace.only(br#""term""#));
             reports.read_trace(node_of(name), only.as_ref().unwrap_or(trace), record.clock.start_ns());
         }
         // Another program may leave out some kinds of events.
-        if system.has_planted_bugs() && !traces.is_empty() {
+        if system.profile().has_planted_bugs && !traces.is_empty() {
             reports.visible.extend(&wanted);
         }
     }

@@ -41,7 +41,7 @@ pub(super) fn probes<'a>(
         return None;
     }
     // A program of the user may know no other requests than those of its workload.
-    let fallback = (!arguments.system.is_description()).then_some("register");
+    let fallback = (!system.profile().has_described_responses).then_some("register");
     let names: Vec<&str> = workloads.iter().map(|workload| workload.name()).chain(fallback).collect();
     Probes::new(system, &names, workloads.len())
 }

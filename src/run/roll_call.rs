@@ -60,7 +60,7 @@ impl<'a> RollCall<'a> {
         layout: &'a Arc<Layout>,
         workloads: &[Box<dyn Workload>],
     ) -> RollCall<'a> {
-        let is_foreign = arguments.system.is_description() || arguments.system.is_maelstrom();
+        let is_foreign = system.profile().has_described_responses || arguments.system.is_maelstrom();
         let nodes = layout.nodes.len();
         RollCall {
             system,
@@ -148,8 +148,9 @@ impl<'a> RollCall<'a> {
 
 /// How long a node is asked, if the faults were healed so long ago.
 pub(super) fn return_time(arguments: &Arguments, system: &dyn System, since_healing: Duration) -> Duration {
-    let has_limit = arguments.serve_within.is_some() || system.promises().has(Promise::QuickRecovery);
-    let for_start = if has_limit { Duration::ZERO } else { RETURN_TIME_MIN.max(system.start_timeout()) };
+    let has_limit = arguments.serve_within.is_some() || system.profile().promises.has(Promise::QuickRecovery);
+    let for_start =
+        if has_limit { Duration::ZERO } else { RETURN_TIME_MIN.max(system.profile().start_timeout) };
     arguments.longest_outage().max(for_start.saturating_sub(since_healing))
 }
 

@@ -13,10 +13,11 @@ use rafture_checker::trace::Trace;
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::clock::RunClock;
 use rafture_reports::text_drawing::plain;
+use rafture_workloads::systems::described::Described;
 use rafture_workloads::systems::described::groups::Groups;
-use rafture_workloads::systems::described::operator::{self, Operator};
-use rafture_workloads::systems::described::own::{self, OwnWorkload};
-use rafture_workloads::systems::described::trial::{Finding, HEARD_TIME, Trial};
+use rafture_workloads::systems::described::operator::Operator;
+use rafture_workloads::systems::described::own::OwnWorkload;
+use rafture_workloads::systems::described::smoke_test::{HEARD_TIME, PartResult, SmokeTest};
 use rafture_workloads::systems::{self, AdminCommand, Layout, Leadership, System};
 use rafture_workloads::workload::Workload;
 use tokio::time::sleep;
@@ -42,11 +43,11 @@ const COMMAND_MAX: usize = 600;
 
 /// Tries the description `name`, with this workload or its usual one, and prints what each part has shown.
 pub(crate) fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Error> {
-    let trial = Trial::new(name).map_err(Error::Argument)?;
-    super::warn(trial.system().warnings());
+    let trial = SmokeTest::new(name).map_err(Error::Argument)?;
+    super::warn(trial.system().profile().warnings.clone());
     let folder = tempfile::Builder::new().prefix("rafture-doctor-").tempdir()?;
     let plan = plan(&*trial.system(), workload, folder.path(), &[])?;
-    let mut own = own::all(&*trial.system());
+    let mut own = trial.system().described().map_or_else(Vec::new, Described::workloads);
     own.retain(|one| workload.is_none_or(|names| names.split(',').any(|name| name == one.name())));
     process::prepare_run(plan.arguments.local_network()?);
     let mut stop = interrupt::watch("the cluster is stopped")?;
@@ -102,7 +103,7 @@ pub(crate) fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Err
         );
         return Ok(Verdict::Harness);
     }
-    let has_size = trial.system().usual_run().contains("--nodes");
+    let has_size = trial.system().profile().usual_run.contains("--nodes");
     let nodes = if has_size { String::new() } else { format!(" --nodes {}", plan.arguments.nodes) };
     println!(
         "\nall parts work; next: {}",
@@ -118,12 +119,16 @@ pub(crate) fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Err
 /// The flags for a small cluster of this system, with `workload` or one that the system supports.
 pub(crate) fn fitting_flags(system: &dyn System, workload: Option<&str>) -> Vec<Flag> {
     let mut flags = Vec::new();
-    if !system.usual_run().contains("--nodes") {
-        flags.push(Flag::new("nodes", if system.missing_connection(3).is_some() { 1 } else { 3 }));
+    if !system.profile().usual_run.contains("--nodes") {
+        flags.push(Flag::new(
+            "nodes",
+            if system.described().and_then(|one| one.missing_connection(3)).is_some() { 1 } else { 3 },
+        ));
     }
     let supported = systems::supported_workloads(system);
-    let needs_other = !system.usual_run().contains("--workload") && !supported.contains(&"register");
-    let workload = workload.or(supported.first().copied().filter(|_| needs_other));
+    let needs_other =
+        !system.profile().usual_run.contains("--workload") && supported.iter().all(|name| name != "register");
+    let workload = workload.or(supported.first().map(String::as_str).filter(|_| needs_other));
     flags.extend(workload.map(|name| Flag::new("workload", name)));
     flags
 }
@@ -147,7 +152,7 @@ fn plan(
 }
 
 struct Examination<'a> {
-    trial: &'a Trial,
+    trial: &'a SmokeTest,
     plan: &'a RunPlan,
     /// The first part that does not work. The later failures often follow from it.
     first_failure: Option<String>,
@@ -158,7 +163,7 @@ struct Examination<'a> {
 }
 
 impl Examination<'_> {
-    fn show(&mut self, Finding { part, transcript, understood, .. }: Finding) {
+    fn show(&mut self, PartResult { part, transcript, understood, .. }: PartResult) {
         if understood.is_err() {
             self.first_failure.get_or_insert_with(|| part.clone());
         }
@@ -185,7 +190,7 @@ impl Examination<'_> {
             self.with_progress(&layout, 0, cluster.start()).await.map_err(|error| error.to_string());
         let is_up = started.is_ok();
         let mut start =
-            Finding::new("start", started.map(|()| format!("it is ready after {:.1?}", began.elapsed())));
+            PartResult::new("start", started.map(|()| format!("it is ready after {:.1?}", began.elapsed())));
         start.transcript.push(command(cluster));
         self.show(start);
         if !is_up {
@@ -207,7 +212,8 @@ impl Examination<'_> {
             trial.operations(&layout, &**workload, |finding| self.show(finding)).await;
         }
         // The built-in workloads have the first keys.
-        let has_others = !built_in.is_empty() || own::has_built_in(&*cluster.system);
+        let has_others =
+            !built_in.is_empty() || cluster.system.described().is_some_and(Described::has_built_in_workloads);
         for (place, workload) in (usize::from(has_others)..).zip(own) {
             trial
                 .own_operations(&layout, workload, place)
@@ -225,7 +231,7 @@ impl Examination<'_> {
         self.try_commands(cluster).await?;
         self.try_faults(cluster).await;
         self.try_fault_in_group(cluster).await?;
-        if cluster.system.writes_traces() {
+        if cluster.system.profile().writes_traces {
             let counts: Vec<usize> = traces::of_run(folder, layout.nodes.len())
                 .values()
                 .map(|trace| trace.events().count())
@@ -234,18 +240,18 @@ impl Examination<'_> {
             let missing =
                 || "a node has written no event that can be read (hint: docs/trace-format.md)".to_owned();
             let events = is_complete.then(|| format!("{} events", counts.iter().sum::<usize>()));
-            self.show(Finding::new("trace", events.ok_or_else(missing)));
+            self.show(PartResult::new("trace", events.ok_or_else(missing)));
         }
-        if let Some(failure) = operator::client_failure(&*cluster.system) {
-            self.show(Finding::new("client process", Err(failure)));
+        if let Some(failure) = cluster.system.described().and_then(Described::client_failure) {
+            self.show(PartResult::new("client process", Err(failure)));
         }
         let Deaths { found, remarks, .. } = Deaths::of(cluster, RunClock::start(), None)?;
-        if cluster.cluster.named_logs() == 0 && !operator::log_files(&*cluster.system).is_empty() {
-            self.show(Finding::new("logs", Err(super::verdict::NO_NAMED_LOG.into())));
+        if cluster.cluster.named_logs() == 0 && !cluster.system.profile().log_files.is_empty() {
+            self.show(PartResult::new("logs", Err(super::verdict::NO_NAMED_LOG.into())));
         }
         for sentence in found.into_iter().map(|death| Err(death.evidence)).chain(remarks.into_iter().map(Ok))
         {
-            self.show(Finding::new("logs", sentence));
+            self.show(PartResult::new("logs", sentence));
         }
         Ok(())
     }
@@ -253,7 +259,7 @@ impl Examination<'_> {
     /// Says again and again what a start waits for, and what `node` has logged last.
     async fn with_progress<T>(&self, layout: &Layout, node: usize, start: impl Future<Output = T>) -> T {
         let (began, limit, place) =
-            (Instant::now(), self.trial.system().start_timeout(), &layout.nodes[node]);
+            (Instant::now(), self.trial.system().profile().start_timeout, &layout.nodes[node]);
         let progress = async {
             let mut shown = None;
             loop {
@@ -296,15 +302,17 @@ impl Examination<'_> {
     /// A fault is tried at a node that does not lead, unless its target is the leader.
     async fn try_faults(&mut self, TestCluster { system, layout, .. }: &TestCluster) {
         let Some(operator) = self.operator.clone() else { return };
-        for fault in operator::faults(&**system) {
+        for fault in &system.profile().own_faults {
             // The fault before may have caused an election.
-            let deadline = Instant::now() + system.start_timeout();
+            let deadline = Instant::now() + system.profile().start_timeout;
             let scope =
                 fault.target.as_ref().and_then(|target| target.split_once(':')).map(|(_, scope)| scope);
             let group = scope.map_or_else(|| self.data_group(), |scope| self.group_in(scope));
             let leader = loop {
                 match self.leader(&**system, layout, group.as_ref()).await {
-                    None if system.leadership() == Leadership::Reported && Instant::now() < deadline => {
+                    None if system.profile().leadership == Leadership::Reported
+                        && Instant::now() < deadline =>
+                    {
                         sleep(START_INTERVAL).await;
                     }
                     found => break found.unwrap_or(0),
@@ -313,7 +321,7 @@ impl Examination<'_> {
             let is_at_leader = fault.target.as_ref().is_some_and(|target| target.starts_with("leader"));
             let node = if is_at_leader { leader } else { after(leader, layout, group.as_ref()) };
             let subject = group.and_then(|(name, _)| self.groups.as_ref()?.subject(&name));
-            Trial::fault(&operator, &fault, (node, subject.as_ref()), |finding| self.show(finding)).await;
+            SmokeTest::fault(&operator, &fault, (node, subject.as_ref()), |finding| self.show(finding)).await;
         }
     }
 
@@ -333,7 +341,7 @@ impl Examination<'_> {
     }
 
     /// Sends a command, in that group.
-    async fn command(&self, layout: &Layout, command: AdminCommand, node: usize) -> Finding {
+    async fn command(&self, layout: &Layout, command: AdminCommand, node: usize) -> PartResult {
         let subject = self.data_group().and_then(|(name, _)| self.groups.as_ref()?.subject(&name));
         self.trial.command_in(layout, command, node, self.operator.as_deref().zip(subject.as_ref())).await
     }
@@ -342,7 +350,7 @@ impl Examination<'_> {
     async fn try_commands(&mut self, cluster: &mut TestCluster) -> Result<(), Error> {
         let (system, layout, group) =
             (Arc::clone(&cluster.system), Arc::clone(&cluster.layout), self.data_group());
-        let has = |command| system.admin_commands().contains(&command);
+        let has = |command| system.profile().admin_commands.contains(&command);
         if has(AdminCommand::Snapshot) {
             self.show(self.command(&layout, AdminCommand::Snapshot, self.follower(cluster).await).await);
         }
@@ -354,7 +362,7 @@ impl Examination<'_> {
                     Some(leader) if leader == node => Ok("accepted, and the node leads".into()),
                     _ => Err("accepted, but the node does not lead".into()),
                 };
-                finding.understood = Finding::of("", leads).await.understood;
+                finding.understood = PartResult::of("", leads).await.understood;
             }
             self.show(finding);
         }
@@ -362,7 +370,7 @@ impl Examination<'_> {
             let node = self.follower(cluster).await;
             self.try_replacement(cluster, node).await?;
         }
-        if !system.forgets_when_killed() {
+        if !system.profile().forgets_when_killed {
             let node = self.follower(cluster).await;
             cluster.cluster.kill(&[node])?;
             cluster.cluster.start(node)?;
@@ -389,7 +397,7 @@ impl Examination<'_> {
         nodes.kill(&[node])?;
         nodes.wipe(node)?;
         nodes.allow_start(node);
-        let starts_first = cluster.system.adds_running_nodes();
+        let starts_first = cluster.system.profile().adds_running_nodes;
         if starts_first {
             nodes.start(node)?;
         }
@@ -417,7 +425,7 @@ async fn answers_again(
     cluster: &mut TestCluster,
     node: usize,
     unfinished_steps: impl Fn() -> Option<String>,
-) -> Finding {
+) -> PartResult {
     let (system, place, began) = (&cluster.system, &cluster.layout.nodes[node], Instant::now());
     let understood = loop {
         // A new sampler has no answer of the old process.
@@ -427,7 +435,7 @@ async fn answers_again(
                 .await
                 .map_or_else(|_| Err(silent()), |sample| sample.map(drop)),
             // Without a status, an answer of the old process to a client would still count.
-            None if system.leadership() == Leadership::Inferred && began.elapsed() < HEARD_TIME => {
+            None if system.profile().leadership == Leadership::Inferred && began.elapsed() < HEARD_TIME => {
                 Err(silent())
             }
             None => system.status(place, STATUS_TIMEOUT).await.map(drop).ok_or_else(silent),
@@ -437,11 +445,11 @@ async fn answers_again(
             break Err(end.to_owned());
         } else if answer.is_ok() && unfinished_steps().is_none() {
             break Ok(format!("it answers within {:.1?}", began.elapsed()));
-        } else if began.elapsed() > system.start_timeout() {
+        } else if began.elapsed() > system.profile().start_timeout {
             let late = || {
                 format!(
                     "it has no status within {:?}: {}",
-                    system.start_timeout(),
+                    system.profile().start_timeout,
                     answer.err().unwrap_or_default()
                 )
             };
@@ -449,7 +457,7 @@ async fn answers_again(
         }
         sleep(START_INTERVAL).await;
     };
-    Finding::new(format!("{part} of {}", place.name), understood)
+    PartResult::new(format!("{part} of {}", place.name), understood)
 }
 
 /// The command of the first node.

@@ -28,7 +28,7 @@ fn a_shipped_description_is_copied_with_its_script() {
     assert_eq!((init("--like ovsdb third").code, read("ovsdb_client.py")), (254, "mine".into()));
     assert!(!folder.join("third.toml").exists());
     assert!(init("--like ratis").code == 0 && read("RatisClient.java").contains("class Kit"));
-    assert!(init("--like chess").err.contains("(hint: one of consul, "));
+    assert!(init("--like chess").err.contains("(hint: one of redis, "));
     assert!(end(&mut rafture("systems")).out.contains("install: apt-get install go-dqlite"));
 }
 

@@ -48,19 +48,10 @@ fn start(system: &dyn System, layout: &Layout) -> Server {
         rafture: "rafture".into(),
         election_timeout: (Duration::from_millis(150), Duration::from_millis(300)),
         heartbeat: Duration::from_millis(30),
-        pre_vote: None,
         seed: 1,
-        defect: None,
         workload: "register".into(),
-        traced: false,
-        changes_members: false,
-        joins: false,
-        restarts: None,
-        is_emulated: false,
-        varies: false,
         has_correct_clocks: true,
-        audits_disks: false,
-        has_late_messages: false,
+        ..Settings::default()
     };
     let (launch, node) = (system.launch(0, layout, &settings), &layout.nodes[0]);
     let folder = if launch.runs_in_data { node.data() } else { node.folder.clone() };

@@ -59,7 +59,8 @@ impl Work<'_> {
             ));
         }
         let is_simulated = tuning.settings.iter().any(|setting| setting.source == Source::Simulated);
-        let is_modelled = self.plan.system.timing_limits().is_none_or(|system| system.elects_like_hashicorp);
+        let is_modelled =
+            self.plan.system.profile().timing_limits.is_none_or(|system| system.elects_like_hashicorp);
         (is_simulated && !is_modelled).then(|| {
             format!(
                 "simulated figures come from the Raft of rafture with the timeouts of {}; that model was compared only with rafture and etcd, and \

@@ -9,7 +9,6 @@ use rafture_measured::{MeasuredArguments, Measurements};
 use rafture_nemesis::duration::{Range, Span};
 use rafture_nemesis::hosts::NetworkChoice;
 use rafture_reports::tune::{FailureKind, Target, Timing};
-use rafture_workloads::systems::guarantees::Guarantees;
 use rafture_workloads::systems::timing::TimingConfig;
 use rafture_workloads::systems::{self, Options, System, package};
 
@@ -254,12 +253,12 @@ impl TuneArguments {
         let stand_in = vendor.and_then(|vendor| vendor.stand_in);
         let name = stand_in.unwrap_or(name);
         let system = systems::configured(name, &options).map_err(Error::Argument)?;
-        let usual_nodes = Guarantees::of(&*system).cluster_sizes.first().copied().unwrap_or(NODES);
+        let usual_nodes = system.profile().guarantees.cluster_sizes.first().copied().unwrap_or(NODES);
         let group =
             Tuned::of(&*system, self.group.as_deref(), self.nodes.unwrap_or(usual_nodes), !self.real)?;
         let network =
             self.network(measurements.as_ref(), group.as_ref().map(|group| group.members).or(self.nodes))?;
-        let limits = system.timing_limits();
+        let limits = system.profile().timing_limits;
         require(
             !self.real || stand_in.is_none() || limits.is_none(),
             &format!(
@@ -287,7 +286,7 @@ impl TuneArguments {
                 timings.len() - 1
             })
         };
-        let default = system.default_timing().filter(|_| self.adaptor.is_none());
+        let default = system.profile().default_timing.filter(|_| self.adaptor.is_none());
         let default = stand_in
             .and(vendor)
             .map(|vendor| vendor.default)
@@ -303,7 +302,7 @@ impl TuneArguments {
             (None, None) => SIMULATED_TRIALS,
         };
         let steady_trials = self.trials.filter(|_| is_simulated_only).unwrap_or(usual);
-        let usual_trials = if system.timing_limits().is_some() { DESCRIBED_TRIALS } else { TRIALS };
+        let usual_trials = if system.profile().timing_limits.is_some() { DESCRIBED_TRIALS } else { TRIALS };
         let plan = Plan {
             is_simulated_only,
             group,
@@ -399,7 +398,7 @@ impl TuneArguments {
         system: &dyn System,
         floor: Floor,
     ) -> Result<Vec<Timing>, Error> {
-        let limits = system.timing_limits().map(|limits| limits.shortest);
+        let limits = system.profile().timing_limits.map(|limits| limits.shortest);
         require(
             limits.is_none() || self.heartbeat.is_none(),
             "the heartbeat of this system follows from its timeout (hint: omit --heartbeat)",
@@ -440,7 +439,7 @@ impl TuneArguments {
     fn timing(&self, range: Range, system: &dyn System) -> Result<Timing, Error> {
         let with_heartbeat =
             |heartbeat| systems::timing::Timing { election_timeout: (range.low, range.high), heartbeat };
-        if system.timing_limits().is_some() {
+        if system.profile().timing_limits.is_some() {
             let config = system
                 .timing_config(&with_heartbeat(range.low))
                 .map_err(|why| Error::Argument(format!("{why} (hint: other --candidates)")))?;

@@ -39,7 +39,7 @@ impl Tuned {
             let hint = outline.tables.join(", or --group ");
             return Err(Error::Argument(format!("name a group of `{name}` to tune (hint: --group {hint})")));
         };
-        if let Some(why) = system.missing_connection(nodes) {
+        if let Some(why) = system.described().and_then(|one| one.missing_connection(nodes)) {
             return Err(Error::Argument(why));
         }
         let (table, members) = (outline.tables[place].clone(), outline.raft_members[place]);

@@ -127,7 +127,7 @@ impl Work<'_> {
             return (milliseconds(possible.heartbeat) > wanted.heartbeat_ms + 1.0)
                 .then_some("appends can time out, because a heartbeat is less than twice their time");
         }
-        let lease_ms = self.plan.system.timing_limits()?.lease_share? * timing.election_timeout_ms[0];
+        let lease_ms = self.plan.system.profile().timing_limits?.lease_share? * timing.election_timeout_ms[0];
         (lease_ms <= timing.heartbeat_ms + f64::from(factor) * self.plan.network.round_trip_ms_max())
             .then_some("the lease is shorter than a heartbeat and a round trip, so each leader steps down")
     }

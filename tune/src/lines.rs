@@ -64,7 +64,7 @@ impl Work<'_> {
     /// How to configure the timing: first in the measured system, then in others.
     pub(crate) fn configurations(&self, timing: &Timing) -> Vec<Configuration> {
         let plan = &self.plan;
-        let is_described = plan.system.timing_limits().is_some();
+        let is_described = plan.system.profile().timing_limits.is_some();
         let rolling = |_: &Timing| {
             plan.vendor
                 .map_or(if is_described { SMALL_STEPS } else { TWO_ROUNDS }, |vendor| vendor.rolling)

@@ -83,7 +83,8 @@ impl Stalls {
 impl<'a> Simulator<'a> {
     /// `timing` is the one that the system really has, which may differ from the configured one.
     pub(super) fn new(work: &'a Work<'a>, timing: &Timing, setting: usize, base_seed: u64) -> Simulator<'a> {
-        let (described, measurements) = (work.plan.system.timing_limits(), work.plan.measurements.as_ref());
+        let (described, measurements) =
+            (work.plan.system.profile().timing_limits, work.plan.measurements.as_ref());
         let ns = |ms: f64| (ms * 1e6) as u64;
         let [low, high] = timing.election_timeout_ms;
         let links = work.plan.network.links();

@@ -18,7 +18,7 @@ use rafture_workloads::load::{Load, drive};
 use rafture_workloads::operation::{Completion, Operation};
 use rafture_workloads::recorder::Recorder;
 use rafture_workloads::systems::{
-    Boxed, Client, Launch, Layout, NodeLayout, Route, Settings, Status, System,
+    Boxed, Client, Launch, Layout, NodeLayout, Profile, Route, Settings, Status, System,
 };
 use rafture_workloads::workload;
 use serde_json::Value;
@@ -53,12 +53,12 @@ fn measure(operations: u64, clients: usize, workload: &str) -> Result<f64, Box<d
     let (halt, halted) = watch::channel(false);
     let online = OnlineChecker::for_model(workload.model());
     let recorder = Recorder::new(Arc::new(move || start.elapsed().as_nanos() as u64));
-    let (path, checks) = (folder.path().join("history.jsonl"), vec![(workload.name(), online)]);
+    let (path, checks) = (folder.path().join("history.jsonl"), vec![(workload.name().into(), online)]);
     let writer = HistoryWriter::start(&path, recorder.clone(), checks, halt)?;
     let load = Load { concurrency: clients, rate: None, operation_timeout: None, seed: 1 };
     let (stop, stopped) = watch::channel(false);
     let layout = Arc::new(layout());
-    let system = Ready::default();
+    let system = Ready { profile: Profile::new("ready", "answers at once"), stored: Arc::default() };
     let enough = async {
         while recorder.counts().ok < operations {
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -99,18 +99,22 @@ fn layout() -> Layout {
 }
 
 /// A store in the memory of this process. Its clients answer without waiting.
-#[derive(Default)]
 struct Ready {
+    profile: Profile,
     stored: Arc<Mutex<HashMap<String, Value>>>,
 }
 
 impl System for Ready {
-    fn name(&self) -> &str {
-        "ready"
+    fn profile(&self) -> &Profile {
+        &self.profile
     }
 
-    fn summary(&self) -> &'static str {
-        "answers at once"
+    fn missing_requirement(&self) -> Option<String> {
+        None
+    }
+
+    fn supports(&self, operation: &Operation) -> bool {
+        !operation.steps.is_empty()
     }
 
     fn launch(&self, _: usize, _: &Layout, _: &Settings) -> Launch {

@@ -128,6 +128,8 @@ pub async fn connect(
     node: &NodeLayout,
     count: usize,
 ) -> Result<Vec<Arc<dyn BenchConnection>>, String> {
+    let missing = || format!("`{}` has no client for benchmarks", system.name());
+    let system = system.measurable().ok_or_else(missing)?;
     let needed = count.div_ceil(CLIENTS_PER_CONNECTION);
     let connections = try_join_all((0..needed).map(|_| system.bench_connection(node))).await?;
     Ok(connections.iter().cycle().take(count).cloned().collect())

@@ -1,13 +1,15 @@
 //! What an operation touches: whether it writes, and on which keys.
 
+use std::borrow::Cow;
+
 use rafture_checker::effect::Effect;
 
 use crate::operation::{Operation, Step};
 
 /// A kind of operation. A transaction that only reads is another kind than one that writes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Kind {
-    pub(crate) f: &'static str,
+    pub(crate) f: Cow<'static, str>,
     pub(crate) effect: Effect,
 }
 
@@ -25,7 +27,7 @@ impl<'o> Footprint<'o> {
             _ if steps.iter().any(|step| step.access.is_change()) => Effect::Write,
             _ => Effect::Read,
         };
-        Footprint { kind: Kind { f, effect }, steps }
+        Footprint { kind: Kind { f: f.clone(), effect }, steps }
     }
 
     /// The keys on which it asks for service. An operation without steps has the empty key.
@@ -44,7 +46,7 @@ mod tests {
     fn the_name_of_an_operation_says_the_same_as_its_steps() {
         for operation in workload::all().iter().flat_map(|workload| workload::sample(&**workload)) {
             let Kind { f, effect } = Footprint::of(&operation).kind;
-            assert!(effect == Effect::named(f) || f == "txn", "{operation:?}");
+            assert!(effect == Effect::named(&f) || f == "txn", "{operation:?}");
         }
     }
 

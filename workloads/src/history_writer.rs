@@ -18,7 +18,7 @@ use crate::recorder::{Recorder, lines_of};
 const INTERVAL: Duration = Duration::from_millis(100);
 
 /// The name of each workload, and its online check if its model has one.
-pub type OnlineChecks = Vec<(&'static str, Option<OnlineChecker>)>;
+pub type OnlineChecks = Vec<(String, Option<OnlineChecker>)>;
 
 /// The thread that writes.
 #[derive(Debug)]
@@ -111,8 +111,8 @@ mod tests {
     ) -> (Recorder, HistoryWriter, watch::Receiver<bool>) {
         let recorder = Recorder::new(Arc::new(|| 7));
         let (halt, halted) = watch::channel(false);
-        let writer =
-            HistoryWriter::start(path, recorder.clone(), vec![("register", checker)], halt).expect("a file");
+        let writer = HistoryWriter::start(path, recorder.clone(), vec![("register".into(), checker)], halt)
+            .expect("a file");
         (recorder, writer, halted)
     }
 

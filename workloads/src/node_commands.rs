@@ -199,7 +199,7 @@ fn is_done(reply: &Reply) -> bool {
 /// The result of one step, if the reply is one that its command can have.
 fn result(operation: &Operation, access: Access, reply: &Reply) -> Option<Value> {
     // A history shows the sum of a counter and the length of a list only in these operations.
-    let needs_number = ["generate", "send"].contains(&operation.f);
+    let needs_number = ["generate", "send"].contains(&&*operation.f);
     match (access, reply) {
         (Access::Read | Access::Pop, reply) => stored(reply),
         (Access::Members | Access::Elements(_), Reply::Array(replies)) => {

@@ -17,7 +17,7 @@ use crate::footprint::Footprint;
 #[derive(Debug, Clone)]
 pub struct Operation {
     /// The function, as a history names it: `read`, `write`, `txn`, …
-    pub f: &'static str,
+    pub f: Cow<'static, str>,
     /// The object, if the history has several.
     pub key: Option<String>,
     /// The argument; `null` if there is none.
@@ -213,15 +213,28 @@ impl Access {
 
 impl Operation {
     /// An operation about one object.
-    pub fn of(f: &'static str, key: impl Into<String>, value: Value, access: Access) -> Operation {
+    pub fn of(
+        f: impl Into<Cow<'static, str>>,
+        key: impl Into<String>,
+        value: Value,
+        access: Access,
+    ) -> Operation {
         let key = key.into();
         let steps = vec![Step { key: key.clone(), access }];
         Operation { key: Some(key), ..Operation::of_several(f, value, steps) }
     }
 
     /// An operation about several objects, which the history does not keep apart.
-    pub fn of_several(f: &'static str, value: Value, steps: Vec<Step>) -> Operation {
-        Operation { f, key: None, value, steps, is_final: false, is_repeatable: false, result: last_result }
+    pub fn of_several(f: impl Into<Cow<'static, str>>, value: Value, steps: Vec<Step>) -> Operation {
+        Operation {
+            f: f.into(),
+            key: None,
+            value,
+            steps,
+            is_final: false,
+            is_repeatable: false,
+            result: last_result,
+        }
     }
 
     /// Returns the value of a register.
@@ -282,7 +295,7 @@ impl Operation {
             time: time_ns,
             process: Process::Client(process),
             kind,
-            f: self.f.into(),
+            f: self.f.clone(),
             key: self.key.as_deref().map(Value::from),
             value,
             node: None,

@@ -34,7 +34,7 @@ pub type Clock = Arc<dyn Fn() -> u64 + Send + Sync>;
 pub struct Recorder {
     clock: Clock,
     /// The workload whose operations are recorded, if there are several.
-    workload: Option<&'static str>,
+    workload: Option<Arc<str>>,
     inner: Arc<Mutex<Inner>>,
     /// One permit for each operation that an open loop should begin beyond its rate.
     pub(crate) extra: Arc<Semaphore>,
@@ -111,8 +111,8 @@ impl Recorder {
 
     /// A recorder of the same history that names the workload in each event.
     #[must_use]
-    pub fn of_workload(&self, workload: &'static str) -> Recorder {
-        Recorder { workload: Some(workload), ..self.clone() }
+    pub fn of_workload(&self, workload: &str) -> Recorder {
+        Recorder { workload: Some(workload.into()), ..self.clone() }
     }
 
     /// Nanoseconds since the start of the run.
@@ -182,7 +182,7 @@ impl Recorder {
             }
             Completion::Info(_) => inner.counts.info += 1,
         }
-        inner.service.note(self.workload, operation, completion, started_ns..time_ns);
+        inner.service.note(self.workload(), operation, completion, started_ns..time_ns);
         self.groups
             .iter()
             .for_each(|groups| groups.note_operation(operation, completion, started_ns..time_ns));
@@ -248,8 +248,9 @@ impl Recorder {
     }
 
     /// The name that it records with each event, if any.
-    pub(crate) fn workload(&self) -> Option<&'static str> {
-        self.workload
+    /// It is empty if the run has only one.
+    pub(crate) fn workload(&self) -> &str {
+        self.workload.as_deref().unwrap_or_default()
     }
 
     /// What the clients have not done so far, although they were meant to.
@@ -286,7 +287,7 @@ impl Recorder {
         event.node = node.map(|node| node.to_owned().into());
         let mut line = serde_json::to_vec(&event).expect("an event is valid JSON");
         assert!(line.starts_with(Line::BEGIN.as_bytes()), "index and time come first");
-        if let Some(workload) = self.workload {
+        if let Some(workload) = &self.workload {
             line.pop();
             line.extend_from_slice(end_of_line(workload).as_bytes());
         }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use rafture_checker::effect::Effect;
+use rafture_checker::sorting::SharedSort;
 use serde::{Deserialize, Serialize};
 
 use crate::footprint::{Footprint, Kind};
@@ -20,7 +21,7 @@ const GRAIN_NS: u64 = 50_000_000;
 pub const MISSES_MIN: usize = 5;
 
 /// The name of the workload if a run has several, and a key. An operation without steps has the empty key.
-pub(crate) type Place = (Option<&'static str>, String);
+pub(crate) type Place = (String, String);
 
 /// Requests of one kind on one key that got no service, with no other one between them.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -52,7 +53,7 @@ pub struct Miss {
 
 #[derive(Default)]
 pub(crate) struct Account {
-    workloads: BTreeMap<Option<&'static str>, Keys>,
+    workloads: BTreeMap<String, Keys>,
     /// Those with at least [`MISSES_MIN`] misses.
     ended: Vec<Streak>,
 }
@@ -105,7 +106,7 @@ impl Account {
     /// Notes an operation that took this `time`.
     pub(crate) fn note(
         &mut self,
-        workload: Option<&'static str>,
+        workload: &str,
         operation: &Operation,
         completion: &Completion,
         time: Range<u64>,
@@ -114,22 +115,22 @@ impl Account {
         if footprint.kind.effect == Effect::Local {
             return;
         }
-        let (kind, own) = (footprint.kind, self.workloads.entry(workload).or_default());
+        let (kind, own) = (&footprint.kind, self.workloads.entry(workload.into()).or_default());
         let failure = match completion {
             Completion::Fail(reason) | Completion::Info(reason) if !is_service(completion) => Some(reason),
             _ => None,
         };
         if failure.is_none() {
-            own.served_ns.insert(kind, time.end);
+            own.served_ns.insert(kind.clone(), time.end);
         }
-        own.succeeded.extend(matches!(completion, Completion::Ok(_)).then_some(kind));
+        own.succeeded.extend(matches!(completion, Completion::Ok(_)).then(|| kind.clone()));
         for key in footprint.keys() {
             if !own.keys.contains_key(key) {
                 own.add(key);
             }
             let entry = own.keys.get_mut(key).expect("it was just added");
             entry.used_ns = time.end;
-            let Requests { served, streak } = entry.kinds.entry(kind).or_default();
+            let Requests { served, streak } = entry.kinds.entry(kind.clone()).or_default();
             let Some(reason) = failure else {
                 *served = Some(served.as_ref().map_or(0, |last| last.start).max(time.start)..time.end);
                 let long = streak.take().filter(|streak| streak.misses.len() >= MISSES_MIN);
@@ -141,7 +142,7 @@ impl Account {
                 continue;
             }
             let streak = streak.get_or_insert_with(|| Streak {
-                f: kind.f.into(),
+                f: kind.f.to_string(),
                 is_read: !kind.effect.writes(),
                 key: key.into(),
                 served_ns: served.as_ref().map(|served| served.start),
@@ -153,7 +154,7 @@ impl Account {
                 last => {
                     let since_ns = last.map_or(time.start, |last| last.time.end.min(time.start));
                     // The last operations of a run ask for nothing else when only one key is left.
-                    let is_alone = operation.is_final || own.served_ns.get(&kind) >= Some(&since_ns);
+                    let is_alone = operation.is_final || own.served_ns.get(kind) >= Some(&since_ns);
                     streak.misses.push(Miss { time: time.clone(), is_alone });
                 }
             }
@@ -161,33 +162,33 @@ impl Account {
     }
 
     /// The kinds that have ever got service.
-    pub(crate) fn kinds(&self, workload: Option<&'static str>) -> Vec<Kind> {
-        self.workloads.get(&workload).iter().flat_map(|own| own.served_ns.keys().copied()).collect()
+    pub(crate) fn kinds(&self, workload: &str) -> Vec<Kind> {
+        self.workloads.get(workload).iter().flat_map(|own| own.served_ns.keys().cloned()).collect()
     }
 
     /// Each kind whose latest request on any key got no service, with what that request got.
-    pub(crate) fn failing_kinds(&self, workload: Option<&'static str>) -> BTreeMap<Kind, String> {
-        let Some(own) = self.workloads.get(&workload) else { return BTreeMap::new() };
+    pub(crate) fn failing_kinds(&self, workload: &str) -> BTreeMap<Kind, String> {
+        let Some(own) = self.workloads.get(workload) else { return BTreeMap::new() };
         let failing = own.keys.values().flat_map(|key| &key.kinds).filter_map(|(kind, requests)| {
             let (streak, &served_ns) = requests.streak.as_ref().zip(own.served_ns.get(kind))?;
-            (streak.time().end > served_ns).then(|| (*kind, streak.reason.clone()))
+            (streak.time().end > served_ns).then(|| (kind.clone(), streak.reason.clone()))
         });
         failing.collect()
     }
 
-    pub(crate) fn has_succeeded(&self, workload: Option<&'static str>, kind: Kind) -> bool {
-        self.workloads.get(&workload).is_some_and(|own| own.succeeded.contains(&kind))
+    pub(crate) fn has_succeeded(&self, workload: &str, kind: &Kind) -> bool {
+        self.workloads.get(workload).is_some_and(|own| own.succeeded.contains(kind))
     }
 
     /// Whether a kind has got service on any key since this time.
-    pub(crate) fn has_served_kind(&self, workload: Option<&'static str>, kind: Kind, since_ns: u64) -> bool {
-        self.workloads.get(&workload).and_then(|own| own.served_ns.get(&kind)) >= Some(&since_ns)
+    pub(crate) fn has_served_kind(&self, workload: &str, kind: &Kind, since_ns: u64) -> bool {
+        self.workloads.get(workload).and_then(|own| own.served_ns.get(kind)) >= Some(&since_ns)
     }
 
     /// The latest keys whose last request of some kind got no service, and the latest other keys. At most `most` of each.
-    pub(crate) fn keys_in_use(&self, workload: Option<&'static str>, most: usize) -> [Vec<String>; 2] {
-        let mut keys = Vec::from_iter(self.workloads.get(&workload).into_iter().flat_map(|own| &own.keys));
-        keys.sort_by_key(|(_, key)| std::cmp::Reverse(key.used_ns));
+    pub(crate) fn keys_in_use(&self, workload: &str, most: usize) -> [Vec<String>; 2] {
+        let mut keys = Vec::from_iter(self.workloads.get(workload).into_iter().flat_map(|own| &own.keys));
+        keys.order_by_key(|(_, key)| std::cmp::Reverse(key.used_ns));
         [true, false].map(|is_failing| {
             let wanted = keys.iter().filter(|(_, key)| key.is_failing() == is_failing);
             wanted.take(most).map(|(name, _)| (*name).clone()).collect()
@@ -195,14 +196,14 @@ impl Account {
     }
 
     /// Whether a request that began at `since_ns` or later has got service.
-    pub(crate) fn has_served(&self, place: &Place, kind: Kind, since_ns: u64) -> bool {
+    pub(crate) fn has_served(&self, place: &Place, kind: &Kind, since_ns: u64) -> bool {
         self.requests(place, kind)
             .and_then(|one| one.served.as_ref())
             .is_some_and(|one| one.start >= since_ns)
     }
 
     /// The requests since the last one that got service.
-    pub(crate) fn streak(&self, place: &Place, kind: Kind) -> Option<&Streak> {
+    pub(crate) fn streak(&self, place: &Place, kind: &Kind) -> Option<&Streak> {
         self.requests(place, kind)?.streak.as_ref()
     }
 
@@ -213,8 +214,8 @@ impl Account {
         self.ended.iter().chain(open.filter(|streak| streak.misses.len() >= MISSES_MIN)).cloned().collect()
     }
 
-    fn requests(&self, (workload, key): &Place, kind: Kind) -> Option<&Requests> {
-        self.workloads.get(workload)?.keys.get(key)?.kinds.get(&kind)
+    fn requests(&self, (workload, key): &Place, kind: &Kind) -> Option<&Requests> {
+        self.workloads.get(workload)?.keys.get(key)?.kinds.get(kind)
     }
 }
 
@@ -248,7 +249,7 @@ mod tests {
                 'x' | 'y' => (write.done(), write),
                 _ => (Completion::Fail("503".into()), write),
             };
-            account.note(None, &operation, &completion, time..time + 1);
+            account.note("", &operation, &completion, time..time + 1);
         }
         account
     }
@@ -267,17 +268,17 @@ mod tests {
 
     #[test]
     fn a_comparison_that_does_not_match_is_service() {
-        let (account, place) = (account("ccccccX"), (None, "x".to_owned()));
-        let [cas, write] = ["cas", "write"].map(|f| Kind { f, effect: Effect::Write });
-        assert!(account.has_served(&place, cas, 6 * TENTH) && !account.has_served(&place, cas, 7 * TENTH));
-        assert_eq!(account.kinds(None), [cas]);
-        assert_eq!(account.streak(&place, write).map(|streak| &*streak.reason), Some("503"));
+        let (account, place) = (account("ccccccX"), (String::new(), "x".to_owned()));
+        let [cas, write] = ["cas", "write"].map(|f| Kind { f: f.into(), effect: Effect::Write });
+        assert!(account.has_served(&place, &cas, 6 * TENTH) && !account.has_served(&place, &cas, 7 * TENTH));
+        assert_eq!(account.kinds(""), [cas]);
+        assert_eq!(account.streak(&place, &write).map(|streak| &*streak.reason), Some("503"));
     }
 
     #[test]
     fn a_kind_is_failing_until_it_gets_service_on_any_key() {
         for (requests, expected) in [("xXc", 1), ("xXy", 0), ("xyXYy", 0), ("XY", 0)] {
-            assert_eq!(account(requests).failing_kinds(None).len(), expected, "{requests}");
+            assert_eq!(account(requests).failing_kinds("").len(), expected, "{requests}");
         }
     }
 
@@ -286,9 +287,9 @@ mod tests {
         let mut account = account("xX");
         for number in 0..3 * KEYS_MAX as u64 {
             let write = Operation::write(format!("r{number}"), 1);
-            account.note(None, &write, &write.done(), 3 * TENTH + number..4 * TENTH + number);
+            account.note("", &write, &write.done(), 3 * TENTH + number..4 * TENTH + number);
         }
-        assert_eq!(account.keys_in_use(None, 1), [["x"], ["r12287"]]);
-        assert!(account.workloads[&None].keys.len() <= KEYS_MAX);
+        assert_eq!(account.keys_in_use("", 1), [["x"], ["r12287"]]);
+        assert!(account.workloads[""].keys.len() <= KEYS_MAX);
     }
 }

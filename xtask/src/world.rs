@@ -177,7 +177,7 @@ impl WorldArguments {
         require(can_trace, "`--trace` needs a single run (hint: --seed 1, or --scenario NAME)")?;
         if let Some(name) = &self.workload {
             let workload = workload::find(name).map_err(Error::Argument)?;
-            let node = systems::find("rafture").map_err(Error::Argument)?;
+            let node = systems::named("rafture").map_err(Error::Argument)?;
             systems::check_support(&*node, &*workload).map_err(Error::Argument)?;
         }
         let has_nodes = self.nodes.is_none_or(|nodes| (1..=50).contains(&nodes));

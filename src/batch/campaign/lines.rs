@@ -38,12 +38,12 @@ pub(super) fn prepare(flags: &CoverageFlags, campaign: &Campaign, store: &Path) 
     )?;
     run.extend(axes.iter().filter_map(|axis| axis.first().cloned()));
     let given = run.iter().chain(axes.iter().flatten()).filter(|flag| flag.name == "workload");
-    let mut workloads = BTreeSet::from_iter(given.map(|flag| flag.value.as_str()));
+    let mut workloads = BTreeSet::from_iter(given.map(|flag| flag.value.clone()));
     if workloads.is_empty() && campaign.is_exploring {
         let system = meaning(&run).map_err(Error::Argument)?.configured_system()?;
         workloads.extend(systems::supported_workloads(&*system));
     }
-    flags.prepare(&run, &Vec::from_iter(workloads), store)
+    flags.prepare(&run, &Vec::from_iter(workloads.iter().map(String::as_str)), store)
 }
 
 impl Lines {

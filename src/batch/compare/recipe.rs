@@ -8,7 +8,6 @@ use rafture_reports::comparison::Repeats;
 use rafture_reports::migrate::OldName;
 use rafture_reports::results::violations::Violation;
 use rafture_workloads::systems::Leadership;
-use rafture_workloads::systems::guarantees::Guarantees;
 
 use super::answer::Reference;
 use super::builds::changed;
@@ -170,13 +169,13 @@ fn in_order(key: &str) -> String {
 pub(super) fn light_run(system: Option<&Flag>, typed: &[Flag]) -> Result<Arguments, Error> {
     let usual = campaign_file::meaning(system.cloned().as_slice()).map_err(Error::Argument)?;
     let system = usual.configured_system()?;
-    let sizes = Guarantees::of(&*system).cluster_sizes;
+    let sizes = system.profile().guarantees.cluster_sizes.clone();
     let mut light = vec![
         Flag::new("rate", usual.rate.unwrap_or(RATE)),
         Flag::new("recovery-time", "300ms"),
         Flag::new(KEEP_GOING, "on"),
     ];
-    if !system.usual_run().contains("--nodes") {
+    if !system.profile().usual_run.contains("--nodes") {
         light.push(Flag::new("nodes", sizes.into_iter().filter(|&nodes| nodes >= 3).min().unwrap_or(3)));
     }
     changed(&changed(&usual, &light)?, typed)
@@ -194,19 +193,22 @@ pub(super) fn failovers(sides: &[Arguments; 2], typed: &[Flag]) -> Result<Option
     )?;
     let system = sides[1].configured_system()?;
     let is_fair = |fault: &&str| {
-        let is_avoided =
-            system.avoided_faults().iter().any(|avoided| format!("{fault}@leader").starts_with(avoided));
-        !(is_avoided || *fault == "kill" && system.forgets_when_killed())
+        let is_avoided = system
+            .profile()
+            .avoided_faults
+            .iter()
+            .any(|avoided| format!("{fault}@leader").starts_with(avoided));
+        !(is_avoided || *fault == "kill" && system.profile().forgets_when_killed)
     };
     let faults = Vec::from_iter(FAULTS.into_iter().filter(is_fair)).repeat(ROUNDS);
     let fails_over = RunPlan::new(&sides[1])?.topology().tolerated_failures() > 0
         && !faults.is_empty()
-        && !Guarantees::of(&*system).lacks_safe_failover;
+        && !system.profile().guarantees.lacks_safe_failover;
     require(
         fails_over,
         "this cluster cannot replace its leader (hint: --nodes 3, or `--faults none` to compare only the latency)",
     )?;
-    let target = if matches!(system.leadership(), Leadership::Unknown(_)) { "one" } else { "leader" };
+    let target = if matches!(system.profile().leadership, Leadership::Unknown(_)) { "one" } else { "leader" };
     // A wait ends early, so its limit can be generous.
     let wait_ms = 2 * sides[1].longest_outage().as_millis();
     let (mut text, mut at_ms) = (String::from("fault = [\n"), CALM_MS);

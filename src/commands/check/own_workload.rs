@@ -7,7 +7,8 @@ use rafture_checker::consistency::Consistency;
 use rafture_checker::history::{Datum, Reader};
 use rafture_checker::models::ModelKind;
 use rafture_checker::verdict::Verdict;
-use rafture_workloads::systems::described::own::{self, OwnModel, OwnWorkload};
+use rafture_workloads::systems::described::Described;
+use rafture_workloads::systems::described::own::{OwnModel, OwnWorkload};
 use rafture_workloads::systems::{self, package};
 use rafture_workloads::workload::{self, Workload};
 
@@ -51,7 +52,10 @@ impl OwnWorkloads {
                 shown(file)
             ),
         )?;
-        let mut all = own::all(&*systems::named(description).map_err(Error::Argument)?);
+        let mut all = systems::named(description)
+            .map_err(Error::Argument)?
+            .described()
+            .map_or_else(Vec::new, Described::workloads);
         let known = Vec::from_iter(all.iter().map(Workload::name)).join(", ");
         all.retain(|one| names.is_empty() || names.contains(&one.name()));
         let hint = if known.is_empty() {

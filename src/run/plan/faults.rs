@@ -14,7 +14,6 @@ use rafture_nemesis::schedule::window::{latest_ms, windows};
 use rafture_nemesis::schedule::{Anchor, PlannedFault, SEQUENCES_FROM, Schedule, default_faults, timed};
 use rafture_nemesis::trigger::{RaftEvent, Trigger, TriggerEvent};
 use rafture_workloads::systems::described::groups::Outline;
-use rafture_workloads::systems::described::operator;
 use rafture_workloads::systems::{Leadership, System};
 
 use crate::duration::Span;
@@ -40,7 +39,9 @@ pub(super) fn schedule(arguments: &mut Arguments, system: &dyn System) -> Result
 
 /// The faults and the scopes that the description of `system` defines.
 fn vocabulary(system: &dyn System) -> Result<Vocabulary, Error> {
-    let own = Vec::from_iter(operator::faults(system).into_iter().map(|fault| (fault.name, fault.target)));
+    let own = Vec::from_iter(
+        system.profile().own_faults.iter().map(|fault| (fault.name.clone(), fault.target.clone())),
+    );
     let Outline { kinds, tables, .. } = Outline::of(system, 1);
     Vocabulary::new(&own, kinds, tables)
         .map_err(|error| Error::Argument(format!("{}: {error}", system.name())))
@@ -54,8 +55,8 @@ pub(super) fn choose_faults(arguments: &Arguments, system: &dyn System) -> Resul
         time_limit: arguments.time_limit.unwrap_or(TIME_LIMIT).0,
         has_disks: arguments.hosts.is_none() && (arguments.exact || disk::missing_requirement().is_none()),
         has_namespaces: &|| has_namespaces(arguments),
-        forgets_when_killed: system.forgets_when_killed(),
-        survives_harsh_faults: system.promises().has(Promise::HarshFaults),
+        forgets_when_killed: system.profile().forgets_when_killed,
+        survives_harsh_faults: system.profile().promises.has(Promise::HarshFaults),
         allows: &|fault| {
             let alone = FaultList::from(fault);
             let schedule = random_schedule(&alone, arguments, system);
@@ -63,7 +64,7 @@ pub(super) fn choose_faults(arguments: &Arguments, system: &dyn System) -> Resul
         },
     });
     let mut avoided = Vec::new();
-    for name in system.avoided_faults() {
+    for name in &system.profile().avoided_faults {
         let refused = |error| Error::Argument(format!("`avoid-faults` in `{}`: {error}", system.name()));
         avoided.extend(names.faults(name).map_err(refused)?);
     }
@@ -82,7 +83,7 @@ pub(super) fn choose_faults(arguments: &Arguments, system: &dyn System) -> Resul
 /// Sets the flags that let the built-in node show more with these faults, unless the user has set them. They stay when the schedule is shrunk.
 fn add_node_flags(arguments: &mut Arguments, schedule: &Schedule, system: &dyn System) {
     use Simulated::{Duplicate, Loss, PowerLoss, Reorder};
-    if system.has_planted_bugs() && arguments.hosts.is_none() && !schedule.loses_synced_data() {
+    if system.profile().has_planted_bugs && arguments.hosts.is_none() && !schedule.loses_synced_data() {
         let needed_by = |faults: &[Simulated]| faults.iter().any(|&what| schedule.has(what)).then_some(true);
         if arguments.wants_self_checks() != Some(false) {
             arguments.audit_disks = arguments.audit_disks.or(needed_by(&[PowerLoss]));
@@ -106,7 +107,7 @@ fn missing_requirement<'s>(
 ) -> Option<(&'s PlannedFault, String)> {
     schedule.missing_requirement(&Available::Plan {
         system: system.name(),
-        executes: &|command| system.admin_commands().contains(&system_command(command)),
+        executes: &|command| system.profile().admin_commands.contains(&system_command(command)),
         has_other_program: arguments.upgrade_to.is_some(),
     })
 }
@@ -147,7 +148,7 @@ fn random_schedule(
     let aims_at_inferred = has_inferred_leader(arguments, system)
         && election.is_some()
         && unknown_role(&schedule, Some(faults), arguments, system).is_none();
-    if system.leadership() != Leadership::Reported && !aims_at_inferred {
+    if system.profile().leadership != Leadership::Reported && !aims_at_inferred {
         schedule = schedule.without_roles(&specs);
     }
     match missing_requirement(&schedule, arguments, system) {
@@ -158,7 +159,9 @@ fn random_schedule(
 
 /// Whether a description does not say who leads, so that only the answers to clients can show it.
 pub(in crate::run) fn has_inferred_leader(arguments: &Arguments, system: &dyn System) -> bool {
-    arguments.system.is_description() && system.leadership() == Leadership::Inferred && arguments.nodes > 1
+    arguments.system.is_description()
+        && system.profile().leadership == Leadership::Inferred
+        && arguments.nodes > 1
 }
 
 /// See [`super::RunPlan::unknown_role`]. `faults` is the list from which `schedule` was drawn, or `None` for a schedule file.
@@ -168,7 +171,7 @@ pub(super) fn unknown_role(
     arguments: &Arguments,
     system: &dyn System,
 ) -> Option<String> {
-    let (named, hint) = match (system.leadership(), faults) {
+    let (named, hint) = match (system.profile().leadership, faults) {
         // A single node is its own leader.
         (Leadership::Unknown(hint), _) if arguments.nodes > 1 => (schedule.clone(), hint),
         // Who names a role wants that node, and nobody knows before the run whether clients can see it. A schedule file is different:
@@ -199,7 +202,7 @@ fn pace(arguments: &Arguments, system: &dyn System, limit: Duration) -> Option<D
     /// A run with fewer election timeouts has no room for sequences.
     const SEQUENCE_ELECTIONS: u32 = 100;
     let election = arguments.election_timeout_of(system);
-    let is_quick = system.promises().has(Promise::QuickRecovery);
+    let is_quick = system.profile().promises.has(Promise::QuickRecovery);
     let has_events = arguments.reads_traces(system) || is_observed(arguments, system);
     let has_default_pace = arguments.has_default_interval();
     if has_events && election.is_some() && (is_quick || has_default_pace) {
@@ -207,7 +210,7 @@ fn pace(arguments: &Arguments, system: &dyn System, limit: Duration) -> Option<D
     }
     // A user who asks for another interval may know that the system needs it.
     let is_open = flags::of(arguments).iter().all(|flag| flag.name != "interval");
-    let may_guess = has_default_pace && arguments.system.is_description();
+    let may_guess = has_default_pace && system.profile().has_described_responses;
     let election = election.or(may_guess.then_some(GUESS))?;
     (is_open && limit >= SEQUENCES_FROM.max(SEQUENCE_ELECTIONS * election)).then_some(election)
 }
@@ -246,7 +249,7 @@ pub(super) fn read_schedule(
     }
     for planned in &schedule.faults {
         if let Some(Trigger { event: TriggerEvent::Event(event), .. }) = &planned.when
-            && !system.writes_traces()
+            && !system.profile().writes_traces
             && let Some(source) = missing_source(*event, is_observed(arguments, system))
         {
             let name = system.name();

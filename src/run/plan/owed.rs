@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use rafture_checker::samples::Promise;
 use rafture_nemesis::fault::Simulated;
 use rafture_nemesis::schedule::default_faults;
-use rafture_workloads::systems::described::operator;
 use rafture_workloads::systems::{AdminCommand, System};
 use serde::Serialize;
 
@@ -63,11 +62,11 @@ impl RunPlan {
         let mut owed = Owed::from_iter(checkers.chain(histories).map(Item::Checker));
         let checks = arguments.checks.as_deref().map(own_checks::programs).transpose()?;
         owed.extend(checks.iter().flatten().map(|program| Item::Check(own_checks::name(program))));
-        let promises = operator::asked_promises(system).into_iter();
+        let promises = system.profile().asked_promises.iter().copied();
         owed.extend(promises.filter(|&promise| !self.suspends(promise, system)).map(Item::Promise));
-        owed.extend((!operator::log_files(system).is_empty()).then_some(Item::Logs));
+        owed.extend((!system.profile().log_files.is_empty()).then_some(Item::Logs));
         owed.extend(self.owed_faults(system).into_iter().map(Item::Fault));
-        owed.extend(workloads.iter().flat_map(|one| one.operations()).map(|&f| Item::Operation(f.into())));
+        owed.extend(workloads.iter().flat_map(|one| one.operations()).map(|f| Item::Operation(f.into())));
         Ok(owed)
     }
 
@@ -81,7 +80,7 @@ impl RunPlan {
     /// Whether the flags of this run leave no occasion to check a promise. Another run can still check it.
     fn suspends(&self, promise: Promise, system: &dyn System) -> bool {
         let (loses_data, is_timed) = (self.schedule.loses_synced_data(), !self.schedule.changes_clocks());
-        let leaves_out_transfers = system.admin_commands().contains(&AdminCommand::Transfer)
+        let leaves_out_transfers = system.profile().admin_commands.contains(&AdminCommand::Transfer)
             && !self.schedule.has(Simulated::Transfer);
         !self.arguments.has_observer()
             || match promise {

@@ -59,7 +59,7 @@ fn what_cannot_take_effect_is_a_warning() {
 #[test]
 fn no_shipped_description_has_a_warning() {
     for shipped in systems::described::SHIPPED {
-        assert_eq!(systems::named(shipped.name).expect("a system").warnings(), [""; 0]);
+        assert_eq!(systems::named(shipped.name).expect("a system").profile().warnings, [""; 0]);
     }
 }
 

@@ -21,7 +21,10 @@ pub(super) fn check_flags(arguments: &Arguments, system: &dyn System) -> Result<
     check_numbers(arguments)?;
     check_workloads(arguments, system)?;
     check_abilities(arguments, system)?;
-    system.missing_connection(arguments.nodes).map_or(Ok(()), |reason| Err(Error::Argument(reason)))?;
+    system
+        .described()
+        .and_then(|one| one.missing_connection(arguments.nodes))
+        .map_or(Ok(()), |reason| Err(Error::Argument(reason)))?;
     arguments.checks.as_deref().map(own_checks::programs).transpose()?;
     require(
         !arguments.exact || arguments.hosts.is_none(),
@@ -36,7 +39,7 @@ pub(super) fn check_flags(arguments: &Arguments, system: &dyn System) -> Result<
         "`--exact` does not work with `[kinds]` or `[groups]`, because a recording does not keep what the groups have reported (hint: leave it out)",
     )?;
     require(
-        arguments.hosts.is_none() || !systems::described::operator::has_certificates(system),
+        arguments.hosts.is_none() || !system.profile().has_certificates,
         "`[tls]` does not work with `--hosts`: its files are on this machine (hint: leave one of them out)",
     )?;
     let is_for_machine =
@@ -65,7 +68,7 @@ pub(super) fn check_targets(arguments: &Arguments, system: &dyn System) -> Resul
             _ => spec
                 .kind
                 .scope()
-                .is_some_and(|scope| systems::described::operator::lacks_clients(system, scope)),
+                .is_some_and(|scope| system.described().is_some_and(|one| one.lacks_clients(scope))),
         };
         require(
             !(fault.concerns_clients() && is_idle),
@@ -141,14 +144,14 @@ fn check_abilities(arguments: &Arguments, system: &dyn System) -> Result<(), Err
     }
     let network: NetworkChoice = arguments.network.parse().map_err(Error::Argument)?;
     require(
-        network != NetworkChoice::Proxy || system.supports_proxies(),
+        network != NetworkChoice::Proxy || system.profile().supports_proxies,
         &format!(
             "`{name}` cannot be tested with `--network proxy`: its nodes have one address for all peers (hint: --network netns)"
         ),
     )?;
     if let Some(program) = &arguments.program {
         require(
-            system.takes_program(),
+            system.profile().takes_program,
             &format!("`--program` does not work with `{name}` (hint: it is for systems such as etcd)"),
         )?;
         if arguments.hosts.is_none() {
@@ -160,12 +163,12 @@ fn check_abilities(arguments: &Arguments, system: &dyn System) -> Result<(), Err
         ("late-messages", arguments.late_messages == Some(true)),
     ] {
         require(
-            !is_given || system.has_planted_bugs() && arguments.hosts.is_none(),
+            !is_given || system.profile().has_planted_bugs && arguments.hosts.is_none(),
             &format!("`--{flag}` is only for the built-in node on this machine (hint: leave it out)"),
         )?;
     }
     require(
-        arguments.defect.is_none() || system.has_planted_bugs(),
+        arguments.defect.is_none() || system.profile().has_planted_bugs,
         &format!("`{name}` has no planted bugs (hint: leave out --defect)"),
     )
 }

@@ -27,7 +27,7 @@ impl RunPlan {
     pub(crate) fn warnings_for(&self, typed: &[Flag], system: &dyn System) -> Vec<String> {
         let warning = |flag: &Flag| Some(flags::no_effect(&flag.name, self.ignores(flag, system)?));
         let ignored = typed.iter().filter_map(warning);
-        system.warnings().into_iter().chain(ignored).chain(self.unknown_role(system)).collect()
+        system.profile().warnings.iter().cloned().chain(ignored).chain(self.unknown_role(system)).collect()
     }
 
     /// The circumstance in which `flag` has no effect, if this plan has it.
@@ -65,7 +65,7 @@ impl RunPlan {
     /// An open loop starts as many clients as its rate needs, unless clients are expensive, compete for leases, or have watch streams.
     fn uses_concurrency(&self, system: &dyn System) -> bool {
         let needs_few = self.has_model(ModelKind::Lease) || self.has_model(ModelKind::Etcd);
-        self.arguments.rate.is_none() || system.needs_few_clients() || needs_few
+        self.arguments.rate.is_none() || system.profile().needs_few_clients || needs_few
     }
 
     /// The workloads of etcd's API draw their kinds of reads and watches from the seed.
@@ -87,14 +87,17 @@ impl RunPlan {
         let mut other = self.clone();
         let Range { low, high } = self.arguments.election_timeout;
         other.arguments.election_timeout = Range { low: low + LONGER, high: high + LONGER };
-        system.timing_limits().is_some() || self.starts_nodes_unlike(&other) || self.describes("{election-")
+        system.profile().timing_limits.is_some()
+            || self.starts_nodes_unlike(&other)
+            || self.describes("{election-")
     }
 
     /// In a description with `[timing]`, the heartbeat follows from the election timeout.
     fn uses_heartbeat(&self, system: &dyn System) -> bool {
         let mut other = self.clone();
         other.arguments.heartbeat.0 += LONGER;
-        self.starts_nodes_unlike(&other) || system.timing_limits().is_none() && self.describes("{heartbeat-")
+        self.starts_nodes_unlike(&other)
+            || system.profile().timing_limits.is_none() && self.describes("{heartbeat-")
     }
 
     /// A described system remembers its latest launch, so the comparison must not use the system of the run.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rafture_checker::verdict::Verdict;
 use rafture_workloads::systems::described::own::OwnWorkload;
-use rafture_workloads::systems::described::trial::Finding;
+use rafture_workloads::systems::described::smoke_test::PartResult;
 use rafture_workloads::workload::Workload;
 use tokio::sync::watch;
 
@@ -27,7 +27,7 @@ impl Examination<'_> {
     ) -> Result<(), Error> {
         let (system, name) = (self.trial.system(), workload.name());
         // A client process spends its first seconds on its connections.
-        let time = if system.client_command().is_empty() { "3s" } else { "6s" };
+        let time = if system.profile().client_command.is_empty() { "3s" } else { "6s" };
         let flags =
             [Flag::new("time-limit", time), Flag::new("recovery-time", "100ms"), Flag::new("keep", "all")];
         let plan = plan(&*system, Some(name), store, &flags)?;
@@ -35,13 +35,13 @@ impl Examination<'_> {
             _ if *stop.borrow() => return Err(Error::Interrupted),
             Ok(finished) => finished,
             Err(error) => {
-                self.show(Finding::new(name, Err(error.to_string())));
+                self.show(PartResult::new(name, Err(error.to_string())));
                 return Ok(());
             }
         };
         let (results, folder) = (&finished.results, finished.folder.path());
         if results.verdict != Verdict::Valid {
-            let mut failed = Finding::new(
+            let mut failed = PartResult::new(
                 name,
                 Err(format!("a run without faults is {}: {}", results.verdict, results.reasons.join("; "))),
             );
@@ -57,7 +57,7 @@ impl Examination<'_> {
         let history = read_values(&folder.join("history.jsonl"), None, true)?;
         let passed =
             format!("{} operations without faults pass {}", history.operations.len(), workload.judges());
-        self.show(Finding::new(name, Ok(passed)));
+        self.show(PartResult::new(name, Ok(passed)));
         let checker = OwnChecker::start(workload, plan.arguments.check_time_limit.0)?;
         let Sight { rejected, accepted } = checker.sight(&history);
         if rejected.is_empty() {
@@ -72,7 +72,7 @@ impl Examination<'_> {
         } else {
             format!(", but none of `{}`", accepted.join("`, `"))
         };
-        self.show(Finding::new(
+        self.show(PartResult::new(
             "its checker",
             Ok(format!("it rejects a changed result of `{}`{others}", rejected.join("`, `"))),
         ));

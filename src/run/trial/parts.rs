@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use rafture_nemesis::clock::RunClock;
 use rafture_reports::counted;
 use rafture_workloads::systems::described::groups::{Choice, Faults, Groups, Outline, Summary};
-use rafture_workloads::systems::described::trial::Finding;
+use rafture_workloads::systems::described::smoke_test::PartResult;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -41,7 +41,7 @@ impl Examination<'_> {
         for (kind, nodes) in groups.kinds() {
             let has_clients = client_nodes.iter().any(|&node| groups.kind_of(node) == kind);
             let clients = if has_clients { "clients go there" } else { "no client goes there" };
-            self.show(Finding::new(format!("kind {kind}"), Ok(format!("{}; {clients}", nodes.join(" ")))));
+            self.show(PartResult::new(format!("kind {kind}"), Ok(format!("{}; {clients}", nodes.join(" ")))));
         }
         let all = Vec::from_iter(0..size);
         let is_whole = async || {
@@ -51,20 +51,20 @@ impl Examination<'_> {
             (silent, _) => Err(format!("{} gave no status", silent.join(" "))),
         }
         };
-        let serves = Finding::of("", is_whole).await.understood;
+        let serves = PartResult::of("", is_whole).await.understood;
         let summaries = groups.summaries(Faults { affected: &[], changes: &[], end_ns: clock.now() });
         for table in &tables {
             let own =
                 Vec::from_iter(summaries.iter().filter(|group| group.name.split('/').next() == Some(table)));
             let named = Vec::from_iter(own.iter().take(NAMED_MAX).map(|group| described(group)));
             let more = if own.len() > NAMED_MAX { "; …" } else { "" };
-            self.show(Finding::new(
+            self.show(PartResult::new(
                 format!("groups {table}"),
                 Ok(format!("{}: {}{more}", counted(own.len() as u64, "group"), named.join("; "))),
             ));
         }
         if groups.are_observed() {
-            self.show(Finding::new("serves", serves));
+            self.show(PartResult::new("serves", serves));
         }
         if groups.know_keys() && groups.main().is_none() {
             let mut keys = (0..KEYS)
@@ -75,7 +75,7 @@ impl Examination<'_> {
                 keys.find(|(name, _)| summaries.iter().all(|one| one.name != *name)),
             );
             let wrong = wrong.map(|(name, key)| format!("it puts `{key}` into `{name}`, which no node reports (hint: it must give an id of `each`)"));
-            self.show(Finding::new("of-key", wrong.map_or(Ok(format!("`k0` is in `{first}`")), Err)));
+            self.show(PartResult::new("of-key", wrong.map_or(Ok(format!("`k0` is in `{first}`")), Err)));
         }
         self.groups = Some(groups);
         Ok(())
@@ -86,7 +86,7 @@ impl Examination<'_> {
         let Some(groups) = self
             .groups
             .clone()
-            .filter(|groups| groups.know_leaders() && !cluster.system.forgets_when_killed())
+            .filter(|groups| groups.know_leaders() && !cluster.system.profile().forgets_when_killed)
         else {
             return Ok(());
         };
@@ -95,9 +95,9 @@ impl Examination<'_> {
         let has_leader = async || {
             groups.roles(&group)[0].map(|_| String::new()).ok_or_else(|| "no node leads it".to_owned())
         };
-        let led = Finding::of("", has_leader).await.understood;
+        let led = PartResult::of("", has_leader).await.understood;
         let Some(leader) = groups.roles(&group)[0] else {
-            self.show(Finding::new(part, led));
+            self.show(PartResult::new(part, led));
             return Ok(());
         };
         cluster.cluster.kill(&[leader])?;
@@ -127,7 +127,7 @@ impl Examination<'_> {
                 }
             };
         };
-        self.show(Finding::new(part, seen));
+        self.show(PartResult::new(part, seen));
         cluster.cluster.start(leader)?;
         self.try_return("restart", cluster, leader).await;
         Ok(())

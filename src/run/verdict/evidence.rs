@@ -41,6 +41,8 @@ pub(in crate::run) struct Evidence {
     /// Whether the nodes are our own, whose protocol and files are known.
     pub(super) is_built_in: bool,
     pub(super) has_self_checks: bool,
+    /// Whether a description says what the answers of the system mean.
+    pub(super) is_described: bool,
     /// Whether a program of the user reads the answers of the system.
     pub(super) has_client_process: bool,
     /// The options of a program for Maelstrom. `None` for another system.
@@ -77,7 +79,7 @@ impl Evidence {
         record.visits = proofs::of_visits(&record, system, folder.path(), timed_traces);
         let restart = restart_allowance(arguments, system, &record);
         let observed = Observed {
-            promises: system.promises(),
+            promises: system.profile().promises.clone(),
             command_time: cluster_admin::command_time(arguments, system),
             catch_up: observation::catch_up_limit(arguments, system)
                 + 2 * longest_delay(&record)
@@ -97,9 +99,10 @@ impl Evidence {
             parts,
             workloads: arguments.workloads()?,
             planned: plan.time_limit(),
-            is_built_in: system.has_planted_bugs(),
+            is_built_in: system.profile().has_planted_bugs,
             has_self_checks: plan.has_self_checks(),
-            has_client_process: !system.client_command().is_empty(),
+            is_described: system.profile().has_described_responses,
+            has_client_process: !system.profile().client_command.is_empty(),
             maelstrom: maelstrom::options(arguments)?,
             traces,
             reads_traces: arguments.reads_traces(system),
@@ -121,11 +124,6 @@ impl Evidence {
     pub(super) fn read_values(&self, workload: &dyn Workload) -> Result<History, Error> {
         let (file, part) = (self.folder.join("history.jsonl"), self.part(workload));
         history::read_values(&file, part.as_deref(), workload.as_own().is_some())
-    }
-
-    /// Whether a file of the user says what the answers of the system mean.
-    pub(super) fn is_described(&self) -> bool {
-        self.arguments.system.is_description()
     }
 
     /// When the first fault began; the largest number if there was none.
@@ -173,7 +171,7 @@ impl Evidence {
 /// A majority is not healthy while it is still starting. A limit that the user has set includes that time, and a
 /// system that promises a quick recovery gets none.
 fn restart_allowance(arguments: &Arguments, system: &dyn System, record: &Record) -> Duration {
-    let has_limit = arguments.serve_within.is_some() || system.promises().has(Promise::QuickRecovery);
+    let has_limit = arguments.serve_within.is_some() || system.profile().promises.has(Promise::QuickRecovery);
     if has_limit { Duration::ZERO } else { record.downtime.allowance() }
 }
 
@@ -181,7 +179,8 @@ fn restart_allowance(arguments: &Arguments, system: &dyn System, record: &Record
 fn usual_failover(plan: &RunPlan, system: &dyn System, record: &Record) -> Option<Duration> {
     let clients = plan.arguments.operation_timeout.map_or(Duration::ZERO, |timeout| timeout.0);
     let Arguments { hosts, serve_within, .. } = &plan.arguments;
-    let is_quick = system.promises().has(Promise::QuickRecovery) && hosts.is_none() && serve_within.is_none();
+    let is_quick =
+        system.profile().promises.has(Promise::QuickRecovery) && hosts.is_none() && serve_within.is_none();
     record
         .machine
         .longest_sync()

@@ -70,7 +70,7 @@ fn unknown_errors(evidence: &Evidence) -> Option<Reason> {
         "{} of {invoked} `{f}` operations have an unknown outcome although there was no fault, with answers such as `{}`",
         errors.count, errors.first
     );
-    Some(if evidence.is_described() {
+    Some(if evidence.is_described {
         let hint = match evidence.has_client_process {
             true => {
                 "hint: if this error is certain to mean that nothing has happened, let the client process say so"
@@ -87,7 +87,7 @@ fn unknown_errors(evidence: &Evidence) -> Option<Reason> {
 
 /// A result before the first fault with a value that no client has sent. Only a history that is not valid can have one.
 fn foreign_value(evidence: &Evidence, checkers: &Checks, first_fault_ns: u64) -> Option<Reason> {
-    evidence.workloads.iter().filter(|_| evidence.is_described()).find_map(|workload| {
+    evidence.workloads.iter().filter(|_| evidence.is_described).find_map(|workload| {
         let name = check_name(evidence.part(&**workload).as_deref());
         checkers.get(&name).filter(|check| check.result != CheckResult::Passed)?;
         let history = evidence.read_values(&**workload).ok()?;
@@ -159,7 +159,7 @@ mod tests {
             evidence.record.history = RunHistory::of(&events);
             write_history(evidence, &events);
             set_faults(evidence, fault);
-            evidence.arguments.system = "server.toml".into();
+            evidence.is_described = true;
         });
         (found, reasons.join("; "))
     }

@@ -171,7 +171,7 @@ fn name_other_causes(evidence: &Evidence, checks: &mut Checks) {
     let mut said = BTreeSet::new();
     let remark = |found: &Violation| {
         match found.kind {
-        Kind::History | Kind::Rule if evidence.is_described() && found.time_ns? < evidence.first_fault_ns() => Some(
+        Kind::History | Kind::Rule if evidence.is_described && found.time_ns? < evidence.first_fault_ns() => Some(
             "this happened before any fault, so the description may be the cause (hint: `rafture doctor` tests whether the nodes form one cluster)".to_owned(),
         ),
         Kind::Liveness => {

@@ -15,7 +15,7 @@ pub(super) fn judge(evidence: &Evidence) -> Check {
         acquires.invoked =
             acquires.invoked.saturating_sub(evidence.record.history.error_count("acquire", &held));
     }
-    let kinds = Vec::from_iter(evidence.workloads.iter().flat_map(|one| one.operations()).copied());
+    let kinds = Vec::from_iter(evidence.workloads.iter().flat_map(|one| one.operations()));
     for &f in &kinds {
         let own = counts.entry(f.into()).or_default();
         let declined = evidence.record.history.labelled_errors(f, DECLINED).map_or(0, |errors| errors.count);

@@ -116,7 +116,7 @@ fn checkers(change: impl FnOnce(&mut Evidence)) -> StoredChecks {
     // A default run only offers `snapshot`.
     let faults = evidence.fault_kinds.iter().filter(|kind| *kind != "snapshot").cloned().map(Item::Fault);
     let kinds = evidence.workloads.iter().flat_map(|one| one.operations());
-    let owed = faults.chain(kinds.map(|&f| Item::Operation(f.into()))).collect();
+    let owed = faults.chain(kinds.map(|f| Item::Operation(f.into()))).collect();
     judge(&owed, &evidence)
 }
 
@@ -146,6 +146,7 @@ fn valid(folder: &Path) -> Evidence {
         planned: Duration::from_secs(4),
         is_built_in: false,
         has_self_checks: false,
+        is_described: false,
         has_client_process: false,
         maelstrom: None,
         traces: BTreeMap::new(),

@@ -24,7 +24,7 @@ fn missing(system: &str) -> Option<String> {
     let on_own_thread =
         std::thread::spawn(|| Hosts::open(NetworkChoice::Netns, 1).err().map(|error| error.to_string()));
     let lack = on_own_thread.join().expect("it does not panic");
-    lack.or_else(|| systems::find(system).expect("there is such a system").missing_requirement())
+    lack.or_else(|| systems::named(system).expect("there is such a system").missing_requirement())
 }
 
 fn plan(system: &str, folder: &Path) -> TrialPlan {

@@ -112,7 +112,7 @@ impl TestCluster {
         let timing = system_timing(&task.timing);
         let told = system.timing_config(&timing).map_err(Error::Argument)?;
         let hosts = Hosts::open(plan.network, plan.nodes)?;
-        if !hosts.has_namespaces() && !system.supports_proxies() {
+        if !hosts.has_namespaces() && !system.profile().supports_proxies {
             return Err(Error::Cluster(format!(
                 "`{}` needs network namespaces: {} (hint: run as root, or see `rafture doctor`)",
                 plan.system,
@@ -150,7 +150,7 @@ impl TestCluster {
 
     /// Whether its nodes have no election logs.
     pub(super) fn is_seen_from_outside(&self) -> bool {
-        self.system.timing_limits().is_some()
+        self.system.profile().timing_limits.is_some()
     }
 
     /// An error if a node has exited unexpectedly.
@@ -196,7 +196,7 @@ impl TestCluster {
 
     /// How long to wait for the start of a node and an election.
     pub(super) fn recovery_timeout(&self) -> Duration {
-        self.system.start_timeout() + self.timeout()
+        self.system.profile().start_timeout + self.timeout()
     }
 
     /// The longest usual delay of a packet, one way.

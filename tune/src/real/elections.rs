@@ -38,9 +38,9 @@ pub(super) struct ElectionLogs {
 impl ElectionLogs {
     /// Opens the logs. The nodes need not be started yet.
     pub(super) fn open(system: &dyn System, layout: &Layout) -> ElectionLogs {
-        let tails: Vec<Tail> =
-            layout.nodes.iter().map(|node| Tail::at_end(system.election_log(node), |_| {})).collect();
-        ElectionLogs { latest: vec![None; tails.len()], tails, events: Vec::new() }
+        let logs = layout.nodes.iter().filter_map(|node| Some(system.measurable()?.election_log(node)));
+        let tails: Vec<Tail> = logs.map(|log| Tail::at_end(log, |_| {})).collect();
+        ElectionLogs { latest: vec![None; layout.nodes.len()], tails, events: Vec::new() }
     }
 
     /// Reads what was written since the last call.
@@ -49,7 +49,7 @@ impl ElectionLogs {
         for (node, tail) in tails.iter_mut().enumerate() {
             // Without a readable log the cluster never counts as stable, which the caller reports.
             let _ = tail.look(|line| {
-                if let Some(event) = system.election_event(line) {
+                if let Some(event) = system.measurable().and_then(|system| system.election_event(line)) {
                     let event = on_monotonic_clock(node, event);
                     latest[node] = Some(event);
                     events.push(event);

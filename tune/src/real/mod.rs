@@ -128,7 +128,7 @@ pub fn measure(
     let done = AtomicU64::new(0);
     let count_steps = |steps| report(done.fetch_add(steps, Ordering::Relaxed) + steps, total);
     // The servers that descriptions name are large, and need much of the machine when they start.
-    let jobs = if system.timing_limits().is_some() { plan.jobs.div_ceil(4) } else { plan.jobs };
+    let jobs = if system.profile().timing_limits.is_some() { plan.jobs.div_ceil(4) } else { plan.jobs };
     tasks::run(&plan.timings, all, jobs, stop, |task, halt| {
         work(plan, task, scratch.path(), halt, &count_steps)
     })
@@ -211,7 +211,7 @@ fn work(
         partial.measured.warnings.push(note.into());
     }
     // The timing of a described system is always one that it has, and its note is about its lines.
-    if task.part == 0 && !task.has_slow_disks && system.timing_limits().is_none() {
+    if task.part == 0 && !task.has_slow_disks && system.profile().timing_limits.is_none() {
         let note = system.timing_config(&system_timing(&task.timing)).map_err(Error::Argument)?.note;
         partial.measured.warnings.extend(note.map(|note| format!("{} differs: {note}", plan.system)));
     }

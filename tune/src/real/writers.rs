@@ -39,7 +39,7 @@ impl Writers {
     pub(super) fn start(cluster: &TestCluster) -> Writers {
         let (written, mut clients) = (Rc::<RefCell<Vec<Written>>>::default(), JoinSet::new());
         let shortest = cluster.timing.election_timeout.0;
-        let count = if cluster.system.client_command().is_empty() { CLIENTS } else { 1 };
+        let count = if cluster.system.profile().client_command.is_empty() { CLIENTS } else { 1 };
         let (limit, pause) = (
             (shortest / 2).max(WRITE_TIMEOUT_MIN) + 8 * cluster.longest_delay(),
             (shortest / 20).clamp(PAUSE.0, PAUSE.1),

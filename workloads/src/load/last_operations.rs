@@ -63,7 +63,7 @@ pub async fn finish(
     }
     for_each_node.dedup_by(|one, other| one.operation.steps == other.operation.steps);
     shared.extend(repeatable.into_iter().cycle().take(nodes.len().saturating_sub(shared.len())));
-    let start_time = if system.client_command().is_empty() { Duration::ZERO } else { PROCESS_START };
+    let start_time = if system.profile().client_command.is_empty() { Duration::ZERO } else { PROCESS_START };
     let ending = Ending {
         layout,
         workloads,
@@ -87,7 +87,10 @@ pub async fn finish(
             }
         }
         // A write that has only one attempt goes to a node that is known to take writes.
-        let taking = [node].into_iter().chain(nodes.iter().copied()).find(|&one| system.accepts_writes(one));
+        let taking = [node]
+            .into_iter()
+            .chain(nodes.iter().copied())
+            .find(|&one| system.described().is_some_and(|system| system.accepts_writes(one)));
         let route = |is_single| Route::Leader(taking.filter(|_| is_single).unwrap_or(node));
         ending.share(|workload, is_single| client_for(system, workload, layout, route(is_single))).await;
     };

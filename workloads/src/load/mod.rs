@@ -65,7 +65,6 @@ pub struct Load {
 
 /// What the clients were meant to do, and did not do in time or at all.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Gaps {
     /// Operations of an open loop that started late, because all clients were busy.
     pub late: u64,
@@ -127,7 +126,7 @@ pub async fn drive_clients(
         matches!(one.model(), ModelKind::Lease | ModelKind::Etcd)
             || one.as_own().is_some_and(OwnWorkload::has_sequences)
     };
-    let are_few = system.needs_few_clients() || workloads.iter().any(|one| needs_few(&**one));
+    let are_few = system.profile().needs_few_clients || workloads.iter().any(|one| needs_few(&**one));
     let clients_max = if are_few { load.concurrency.max(clients_min) } else { CLIENTS_MAX };
     let usual_clients = load.concurrency.max(clients_min).div_ceil(workloads.len());
     let ages = Vec::from_iter(workloads.iter().map(|_| Age::for_clients(usual_clients)));

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use rafture_checker::sorting::SharedSort;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
@@ -47,7 +48,7 @@ impl<'a> Probes<'a> {
     /// The time between two probes.
     pub fn interval(&self) -> Duration {
         let elects_slowly = self.system.election_timeout(Duration::ZERO) >= Some(SLOW_ELECTION);
-        if self.system.needs_few_clients() || elects_slowly { SPARING_INTERVAL } else { INTERVAL }
+        if self.system.profile().needs_few_clients || elects_slowly { SPARING_INTERVAL } else { INTERVAL }
     }
 
     /// Sends probes until `stop` is true. `is_wanted` gets the start of the present gap, and says whether its end is of interest.
@@ -98,7 +99,7 @@ impl<'a> Probes<'a> {
 /// The nodes take turns. But one that lets its probes wait, as a paused node does, comes last.
 fn order_of_nodes(open_at: &[usize], round: usize) -> Vec<usize> {
     let mut nodes: Vec<usize> = (0..open_at.len()).collect();
-    nodes.sort_by_key(|&node| (open_at[node], (node + round) % open_at.len()));
+    nodes.order_by_key(|&node| (open_at[node], (node + round) % open_at.len()));
     nodes
 }
 
@@ -167,10 +168,12 @@ mod tests {
             let mut steps = (0..1000).filter_map(|_| writes.next()).flat_map(|write| write.steps);
             assert!(steps.all(|step| !keys.contains(&step.key)), "{}", workload.name());
             assert!(writes.next().is_none_or(|write| !write.steps.is_empty()), "{}", workload.name());
-            probed.push(workload.name());
+            probed.push(workload.name().to_owned());
         }
         assert!(
-            ["register", "cas-register", "append", "set"].iter().all(|name| probed.contains(name)),
+            ["register", "cas-register", "append", "set"]
+                .iter()
+                .all(|name| probed.iter().any(|one| one == name)),
             "{probed:?}"
         );
     }

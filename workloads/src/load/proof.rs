@@ -189,26 +189,27 @@ impl<'a> Part<'a> {
         let since_ns = if failing.is_empty() { healed_ns } else { recorder.now() };
         let mut kinds = recorder.service(|account| account.failing_kinds(recorder.workload()));
         // An error can be the right answer to a request of etcd's API.
-        kinds
-            .retain(|kind, _| workload.model() != ModelKind::Etcd && workload.operations().contains(&kind.f));
+        kinds.retain(|kind, _| {
+            workload.model() != ModelKind::Etcd && workload.operations().contains(&&*kind.f)
+        });
         Part { failing: kinds, ..Part::on_keys(workload, recorder, since_ns, [failing, others].concat()) }
     }
 
     fn still_failing(&self) -> impl Iterator<Item = (&Kind, &String)> {
         let (name, since_ns) = (self.recorder.workload(), self.since_ns);
         let has_served =
-            move |kind| self.recorder.service(|account| account.has_served_kind(name, kind, since_ns));
-        self.failing.iter().filter(move |&(&kind, _)| !has_served(kind))
+            move |kind: &Kind| self.recorder.service(|account| account.has_served_kind(name, kind, since_ns));
+        self.failing.iter().filter(move |&(kind, _)| !has_served(kind))
     }
 
     /// The kinds that need another round.
     fn lacking(&self) -> BTreeMap<Kind, u32> {
-        let is_untested = |&kind: &Kind| {
+        let is_untested = |kind: &Kind| {
             !self.recorder.service(|account| account.has_succeeded(self.recorder.workload(), kind))
         };
         let untested =
             self.workload.as_own().into_iter().flat_map(OwnWorkload::drawn_kinds).filter(is_untested);
-        self.still_failing().map(|(&kind, _)| kind).chain(untested).map(|kind| (kind, DRAWS)).collect()
+        self.still_failing().map(|(kind, _)| kind.clone()).chain(untested).map(|kind| (kind, DRAWS)).collect()
     }
 
     /// Another round for those kinds. A lock may expire meanwhile. If it never does, only an unused key has a free one.
@@ -232,12 +233,12 @@ impl<'a> Part<'a> {
         let name = recorder.workload();
         let mut kinds = recorder.service(|account| account.kinds(name));
         // Other requests of etcd's API are rare, and an error can be their right answer.
-        kinds.retain(|kind| workload.operations().contains(&kind.f));
+        kinds.retain(|kind| workload.operations().contains(&&*kind.f));
         let overwrites =
             matches!(workload.model(), ModelKind::Register | ModelKind::CasRegister | ModelKind::RwRegister);
         let target = |key| Target {
-            place: (name, key),
-            kinds: kinds.iter().map(|&kind| (kind, DRAWS)).collect(),
+            place: (name.into(), key),
+            kinds: kinds.iter().map(|kind| (kind.clone(), DRAWS)).collect(),
             asked: BTreeMap::new(),
             needs_read: overwrites || workload.as_own().is_some(),
             patience: Duration::ZERO,
@@ -265,7 +266,7 @@ impl<'a> Part<'a> {
     }
 
     fn is_open(&self, target: &Target) -> bool {
-        target.kinds.iter().any(|(&kind, &draws_left)| draws_left > 0 && !self.has_served(target, kind))
+        target.kinds.iter().any(|(kind, &draws_left)| draws_left > 0 && !self.has_served(target, kind))
     }
 
     /// Sends one operation. Returns whether the next one on this key should follow at once.
@@ -282,7 +283,7 @@ impl<'a> Part<'a> {
         if !is_service(&completion) {
             if is_on_key && let Some(draws_left) = target.kinds.get_mut(&footprint.kind) {
                 *draws_left = DRAWS;
-                *target.asked.entry(footprint.kind).or_default() += 1;
+                *target.asked.entry(footprint.kind.clone()).or_default() += 1;
             }
             target.patience = PATIENCE_MAX.min(2 * target.patience.max(worker.timeout()));
             return false;
@@ -294,47 +295,45 @@ impl<'a> Part<'a> {
 
     /// Prefers the missing kind that was asked least often. So a kind that hangs does not use up the time of the others.
     fn draw(&self, worker: &mut Worker, target: &Target) -> Operation {
-        let missing =
-            target.kinds.iter().filter(|&(&kind, &left)| left > 0 && !self.has_served(target, kind));
-        let wanted = missing.map(|(&kind, _)| kind).min_by_key(|kind| target.asked.get(kind));
+        let missing = target.kinds.iter().filter(|&(kind, &left)| left > 0 && !self.has_served(target, kind));
+        let wanted = missing.map(|(kind, _)| kind).min_by_key(|&kind| target.asked.get(kind));
         let mut next = || {
             // A generator that does not choose its keys freely ignores the pin.
-            worker.pin.set(&target.place.1, wanted.map(|kind| kind.f));
+            worker.pin.set(&target.place.1, wanted.map(|kind| &*kind.f));
             worker.generator.next()
         };
         // A generator may count on it that an operation without steps is sent, as with a watch that it has opened.
         let found = (0..CHOICES)
             .map(|_| next())
-            .find(|one| one.steps.is_empty() || Some(Footprint::of(one).kind) == wanted);
+            .find(|one| one.steps.is_empty() || Some(&Footprint::of(one).kind) == wanted);
         found.unwrap_or_else(next)
     }
 
-    fn has_served(&self, target: &Target, kind: Kind) -> bool {
+    fn has_served(&self, target: &Target, kind: &Kind) -> bool {
         self.recorder.service(|account| account.has_served(&target.place, kind, self.since_ns))
     }
 
     fn add_to(self, proof: &mut ServiceProof) {
-        proof.failing.extend(self.still_failing().map(|(kind, reason)| (kind.f.into(), reason.clone())));
+        proof.failing.extend(self.still_failing().map(|(kind, reason)| (kind.f.to_string(), reason.clone())));
         let (open, done) = (self.open.take(), self.done.take());
         let mut keys = BTreeSet::new();
         for target in open.iter().chain(&done) {
-            for &kind in target.kinds.keys().filter(|&&kind| self.has_served(target, kind)) {
+            for kind in target.kinds.keys().filter(|kind| self.has_served(target, kind)) {
                 keys.insert(&target.place.1);
                 match proof
                     .served
                     .iter_mut()
-                    .find(|(f, is_read, _)| (&**f, *is_read) == (kind.f, !kind.effect.writes()))
+                    .find(|(f, is_read, _)| (&**f, *is_read) == (&*kind.f, !kind.effect.writes()))
                 {
                     Some((.., count)) => *count += 1,
-                    None => proof.served.push((kind.f.into(), !kind.effect.writes(), 1)),
+                    None => proof.served.push((kind.f.to_string(), !kind.effect.writes(), 1)),
                 }
             }
         }
         proof.keys += keys.len();
         for target in &open {
-            let is_missing = |kind: &&Kind| target.kinds[*kind] > 0 && !self.has_served(target, **kind);
-            let streak =
-                |&kind| self.recorder.service(|account| account.streak(&target.place, kind).cloned());
+            let is_missing = |kind: &&Kind| target.kinds[*kind] > 0 && !self.has_served(target, kind);
+            let streak = |kind| self.recorder.service(|account| account.streak(&target.place, kind).cloned());
             proof.unserved.extend(target.asked.keys().filter(is_missing).filter_map(streak));
         }
     }

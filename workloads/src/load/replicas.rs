@@ -24,7 +24,6 @@ const VALUE_MAX: usize = 80;
 
 /// The result of the comparison.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Replicas {
     /// The keys for which all nodes gave the same answer.
     pub equal: usize,

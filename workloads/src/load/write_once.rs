@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{LocalBoxFuture, join_all};
+use rafture_checker::sorting::SharedSort;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::sync::watch;
@@ -139,7 +140,7 @@ impl<'a> WriteOnce<'a> {
     pub fn write(&mut self, length: Duration, mut stop: watch::Receiver<bool>) -> Boxed<'_, ()> {
         // The future is boxed so that it is compiled in this crate.
         Box::pin(async move {
-            let shortest = if self.system.needs_few_clients() { SPARING_INTERVAL } else { INTERVAL };
+            let shortest = if self.system.profile().needs_few_clients { SPARING_INTERVAL } else { INTERVAL };
             let mut ticks = interval(shortest.max(length / KEYS_MAX));
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             let writing = async {
@@ -244,7 +245,7 @@ impl<'a> WriteOnce<'a> {
             let (count, mut missing) = (self.written.len(), self.read_each(patience).await);
             // What is left there has got no answer.
             let mut found = Durability { open: self.written.len(), ..Durability::default() };
-            missing.sort_by_key(|write| write.time_ns);
+            missing.order_by_key(|write| write.time_ns);
             let nodes = 0..if missing.is_empty() { 0 } else { self.layout.nodes.len() };
             let mut clients = Vec::from_iter(nodes.map(|node| self.new_client(Route::Fixed(node))));
             let earliest_ns = self.recorder.now() + limit.min(WATCH_TIME_MIN).as_nanos() as u64;
@@ -281,7 +282,8 @@ impl<'a> WriteOnce<'a> {
 
     /// Reads each key until it gets one answer. Returns the writes that this read or an earlier one has missed.
     async fn read_each(&mut self, patience: Duration) -> Vec<Written> {
-        let are_few = self.system.needs_few_clients() || !self.system.client_command().is_empty();
+        let are_few =
+            self.system.profile().needs_few_clients || !self.system.profile().client_command.is_empty();
         let (more, route) = (if are_few { 0 } else { READERS - 1 }, Route::Leader(self.client.node()));
         let mut others = Vec::from_iter((0..more).map(|_| self.new_client(route)));
         // The latest writes come first, because they are the most likely ones to be late.

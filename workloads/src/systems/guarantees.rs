@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rafture_checker::models::ModelKind;
 use serde::Deserialize;
 
-use super::{System, described, supported_workloads};
+use super::{System, supported_workloads};
 use crate::workload;
 
 /// What a value of an option gives up.
@@ -18,45 +18,17 @@ pub enum GivesUp {
     Consistency,
 }
 
-#[derive(Debug, Default)]
+/// The limits of what a system guarantees.
+#[derive(Debug, Clone, Default)]
 pub struct Guarantees {
     /// By `NAME=VALUE`.
     pub options: BTreeMap<String, GivesUp>,
     /// The numbers of nodes that its configuration fits. Empty if it fits all.
     pub cluster_sizes: Vec<usize>,
     /// The only workload that it is meant to pass, if it replicates asynchronously.
-    pub workload: Option<&'static str>,
+    pub workload: Option<String>,
     /// It does not guarantee to serve, or to keep its data, when any minority fails.
     pub lacks_safe_failover: bool,
-}
-
-impl Guarantees {
-    /// Those in the description of a system, or those of a system that is written in Rust.
-    pub fn of(system: &dyn System) -> Guarantees {
-        use GivesUp::{Consistency, Durability};
-        let with = |options: &[(&str, GivesUp)]| Guarantees {
-            options: options.iter().map(|(value, what)| ((*value).to_owned(), *what)).collect(),
-            ..Guarantees::default()
-        };
-        described::operator::guarantees(system).unwrap_or_else(|| match system.name() {
-            "etcd" => with(&[("read=serializable", Consistency), ("fsync=off", Durability)]),
-            // Each node has a replica of the stream, and NATS refuses more than five replicas.
-            "nats" => Guarantees {
-                cluster_sizes: (1..=5).collect(),
-                ..with(&[("read=direct", Consistency), ("sync=2m", Durability), ("sync=10s", Durability)])
-            },
-            "zookeeper" => with(&[("read=local", Consistency), ("read=sync", Consistency)]),
-            "redis" => Guarantees {
-                workload: Some("g-set"),
-                lacks_safe_failover: true,
-                ..with(&[("wait=off", Consistency)])
-            },
-            "postgres" => Guarantees { workload: Some("long-fork"), lacks_safe_failover: true, ..with(&[]) },
-            // After the loss of a quorum, an operator must start the cluster again.
-            "galera" => Guarantees { lacks_safe_failover: true, ..with(&[("snapshot=off", Consistency)]) },
-            _ => with(&[]),
-        })
-    }
 }
 
 /// Why a workload would accuse a program falsely. `version` is the first line that the program prints for `--version`.
@@ -70,14 +42,14 @@ pub fn too_old(version: &str, workload: &str) -> Option<String> {
 }
 
 /// The workloads that a system supports, each with the number of different requests that it sends.
-pub fn workloads_by_variety(system: &dyn System) -> Vec<(&'static str, usize)> {
-    let variety = |name: &'static str| {
-        let workload = super::workloads(system, name).ok()?.pop()?;
+pub fn workloads_by_variety(system: &dyn System) -> Vec<(String, usize)> {
+    let variety = |name: String| {
+        let workload = super::workloads(system, &name).ok()?.pop()?;
         if workload.as_own().is_some() {
             return Some((name, workload.operations().len()));
         }
         let sample = workload::sample(&*workload);
-        Some((name, BTreeSet::from_iter(sample.iter().map(|operation| operation.f)).len()))
+        Some((name, BTreeSet::from_iter(sample.iter().map(|operation| &operation.f)).len()))
     };
     supported_workloads(system).into_iter().filter_map(variety).collect()
 }
@@ -108,10 +80,11 @@ mod tests {
         for name in ["etcd", "etcd@3.7.4", "nats", "zookeeper", "redis", "galera", "vault", "kafka@4.4.0"] {
             let system = named(name).expect(name);
             let all = system
-                .options()
+                .profile()
+                .options
                 .iter()
                 .flat_map(|one| one.values.iter().map(|value| format!("{}={value}", one.name)));
-            let (all, given_up) = (Vec::from_iter(all), Guarantees::of(&*system).options);
+            let (all, given_up) = (Vec::from_iter(all), &system.profile().guarantees.options);
             assert!(
                 !given_up.is_empty() && given_up.keys().all(|value| all.contains(value)),
                 "{name}: {given_up:?}"

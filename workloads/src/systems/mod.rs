@@ -1,35 +1,49 @@
 //! Systems under test: how a node is started, whether it is ready, and a client.
 //!
-//! A system is one file, or one folder. To add one, write the file with a function `new` that returns a [`System`], and add
-//! its name to the list below. Only the first group of methods of [`System`] is required. The others are
-//! capabilities, and their defaults say that the system does not have them.
+//! Most systems are descriptions: files of the user, and those that come with rafture. Three are written in Rust.
 //!
-//! [`maelstrom`] and [`described`] are not in the list, because their names contain a file: `maelstrom:PROGRAM` and `FILE.toml`.
-//!
-//! `client` and `outcome` are what the clients of all systems have in common, and `http_client` and `grpc` speak these protocols for them.
-//! [`elections`] and [`timing`] are for `rafture tune`. `package` installs the version that `NAME@VERSION` names.
+//! | module | content |
+//! |---|---|
+//! | `profile`, [`guarantees`] | the properties of a system, and which options and faults go beyond what it guarantees. [`System`] has what it does |
+//! | `client`, `outcome` | what all clients have in common: which node is asked, and which responses are definite |
+//! | `complaints`, `compression` | finds the parts of a success that look like an error; unpacks the responses of HTTP and gRPC |
+//! | `http_client` | the one HTTP client. It never retries, and follows no redirect |
+//! | `grpc` | calls any gRPC method with JSON. Its responses have the type of those of HTTP, so descriptions read both with the same code |
+//! | `client_process` | the client processes of a description: one for each client and node, or one for all |
+//! | `transcript`, `value_sizes` | requests and responses word for word, for `rafture doctor`; values with a padding |
+//! | `nats`, `zookeeper`, `redis`; `sql` with `postgres` and `mysql` | the protocols of real servers. `built_in` offers them to descriptions |
+//! | [`described`] | the systems that a file describes |
+//! | `rafture`, `etcd`, [`maelstrom`] | the systems in Rust |
+//! | [`package`] | installs the version that `NAME@VERSION` names |
+//! | [`elections`], [`timing`] | for `rafture tune` |
 
+mod built_in;
 mod client;
 mod client_process;
 pub(crate) mod complaints;
 mod compression;
 pub mod described;
 pub mod elections;
+mod etcd;
 mod grpc;
 pub mod guarantees;
 mod http_client;
 pub mod maelstrom;
+mod mysql;
+mod nats;
 pub(crate) mod outcome;
 pub mod package;
+mod postgres;
+mod profile;
+mod rafture;
+mod redis;
 mod sql;
 pub mod timing;
-#[cfg(test)]
-mod toy;
 mod transcript;
 pub(crate) mod value_sizes;
+mod zookeeper;
 
 use std::collections::BTreeMap;
-use std::env;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -38,163 +52,61 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use rafture_checker::samples::{Promises, Sample};
+use rafture_checker::samples::Sample;
 use tokio::time::{Instant, timeout};
 
 use crate::bench::BenchConnection;
 use crate::operation::{Completion, Operation};
 use crate::workload::{self, Workload};
 pub use client::{Attempt, Refusal};
+use described::Described;
 use elections::ElectionEvent;
 use maelstrom::MaelstromOptions;
-use package::{Package, Versioned};
-use timing::{Timing, TimingConfig, TimingLimits};
-
-registry!(System, "system": rafture, etcd, redis, nats, zookeeper, postgres, galera);
+use package::Package;
+pub use profile::{Leadership, Profile, SystemOption};
+use timing::{Timing, TimingConfig};
 
 /// How long nodes have to answer when an admin command needs to know the leader.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// How long a new cluster may usually take until it serves.
-const START_TIMEOUT: Duration = Duration::from_secs(15);
-
 /// A future that can be stored and sent to another thread.
 pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// A system under test.
+/// A system under test. The methods with a default are capabilities, and the default says that the system does not have them.
 ///
-/// This trait is released, and gets no more methods. It is the face of a few small capabilities: launch, health, clients and
-/// administration. A new property of a system is a key in a description, and data in its plan: see [`described`].
+/// A new property of a system is a field of [`Profile`], and usually a key of descriptions.
 pub trait System: Send + Sync {
-    /// The name that `--system` takes.
-    fn name(&self) -> &str;
-    /// One line for `rafture systems`.
-    fn summary(&self) -> &'static str;
+    /// Its properties.
+    fn profile(&self) -> &Profile;
+    /// What is missing on this machine to run the system: one line with a hint.
+    fn missing_requirement(&self) -> Option<String>;
     /// How to start node number `node`. It must run in the foreground.
     fn launch(&self, node: usize, layout: &Layout, settings: &Settings) -> Launch;
     /// Asks a node for its status. `None` if it does not answer within `timeout`.
     fn status<'a>(&'a self, node: &'a NodeLayout, timeout: Duration) -> Boxed<'a, Option<Status>>;
     /// Creates a client.
     fn client(&self, layout: Arc<Layout>, route: Route) -> Box<dyn Client>;
+    /// Whether its clients can carry out an operation.
+    fn supports(&self, operation: &Operation) -> bool;
 
-    /// Its description, if it has one. All further properties of a system are read from there.
-    fn as_description(&self) -> Option<described::Description> {
-        None
-    }
-    /// Whether its clients can carry out an operation. By default they can do everything that needs only stored values, but
-    /// not repeat it.
-    fn supports(&self, operation: &Operation) -> bool {
-        let is_simple = operation.steps.iter().all(|step| step.access.is_simple());
-        !operation.steps.is_empty() && is_simple && !operation.is_repeatable
-    }
-    /// Whether a node that is killed loses its data, so that the default faults must not kill any.
-    fn forgets_when_killed(&self) -> bool {
-        false
-    }
-    /// What [`Status::leads`] says. By default it is what the node reports.
-    fn leadership(&self) -> Leadership {
-        Leadership::Reported
-    }
-    /// Whether clients have seen that this node carries out writes. It decides among nodes that may all lead.
-    fn accepts_writes(&self, _node: usize) -> bool {
-        false
-    }
-    /// What runs beside the cluster while it is up, such as a service that its nodes need. By default nothing.
+    /// What runs beside the cluster while it is up, such as a service that its nodes need.
     fn accompany(&self, _layout: Arc<Layout>) -> Boxed<'static, ()> {
         Box::pin(std::future::ready(()))
     }
-    /// Does what a new cluster needs before its first node starts, such as a key that all nodes share. By default nothing.
-    fn before_start<'a>(&'a self, _layout: &'a Layout) -> Boxed<'a, Result<(), String>> {
-        Box::pin(std::future::ready(Ok(())))
-    }
-    /// Waits until the next node of a new cluster can start after this one. By default it does not wait, so all nodes start at once.
+    /// Waits until the next node of a new cluster can start after this one.
     fn wait_for_node<'a>(&'a self, _layout: &'a Layout, _node: usize) -> Boxed<'a, ()> {
         Box::pin(std::future::ready(()))
-    }
-    /// How long a new cluster may take until it serves.
-    fn start_timeout(&self) -> Duration {
-        START_TIMEOUT
     }
     /// Does what a new cluster needs before clients use it, such as a table. It is repeated until it succeeds. The error says what is
     /// missing.
     fn prepare<'a>(&'a self, _layout: &'a Layout) -> Boxed<'a, Result<(), String>> {
         Box::pin(std::future::ready(Ok(())))
     }
-    /// Flags of `rafture run` that suit the system, such as `--nodes 3 --workload set`. Those on the command line replace them.
-    fn usual_run(&self) -> &'static str {
-        ""
-    }
-    /// The program that its nodes run, if it prints its version with `--version`.
-    fn program(&self) -> Option<PathBuf> {
-        None
-    }
-    /// Its version, if [`System::program`] does not print it.
-    fn version(&self) -> Option<String> {
-        None
-    }
-    /// The command of the process that each client starts. By default clients need none.
-    fn client_command(&self) -> &[String] {
-        &[]
-    }
-    /// Whether a rate must do with a fixed number of clients, for example because each is a process. By default it must if there is a
-    /// [`System::client_command`].
-    fn needs_few_clients(&self) -> bool {
-        !self.client_command().is_empty()
-    }
-    /// Why a node is not ready, if it says so. By default that is not known.
+    /// Why a node is not ready, if it says so.
     fn complaint<'a>(&'a self, _: &'a NodeLayout) -> Boxed<'a, Option<String>> {
         Box::pin(std::future::ready(None))
     }
-    /// Why the nodes of a cluster of this size would not work together, with a hint. By default they do.
-    fn missing_connection(&self, _nodes: usize) -> Option<String> {
-        None
-    }
-    /// Whether `--program` can replace the program of its nodes.
-    fn takes_program(&self) -> bool {
-        self.program().is_some()
-    }
-    /// If the leader of a new cluster is silent for so long although other nodes answer, the silent nodes are started again. By
-    /// default they are not: a node may take long to start.
-    fn restarts_silent_nodes_after(&self) -> Option<Duration> {
-        None
-    }
-    /// What is missing on this machine to run the system: one line with a hint. By default nothing.
-    fn missing_requirement(&self) -> Option<String> {
-        None
-    }
-    /// What `--option NAME=VALUE` can change. By default nothing.
-    fn options(&self) -> &'static [SystemOption] {
-        &[]
-    }
-    /// Sets one of [`System::options`] to one of its values.
-    fn set_option(&mut self, name: &str, value: &str) {
-        unreachable!("`{}` has no option `{name}` that could be `{value}`", self.name());
-    }
-    /// Whether a node can have another address for each of its peers. Then proxies can stand between nodes, and
-    /// `--network proxy` works.
-    fn supports_proxies(&self) -> bool {
-        false
-    }
-    /// The names of faults that a run has only if they are asked for. By default none.
-    fn avoided_faults(&self) -> &[String] {
-        &[]
-    }
-    /// Whether a power loss may keep unsynced changes in any order. By default it keeps the order that ext4 does.
-    fn has_strict_disk(&self) -> bool {
-        self.has_planted_bugs()
-    }
-    /// The first line in the logs of this folder that a correct node never writes. By default there is none.
-    fn fatal_line(&self, _folder: &Path) -> Option<String> {
-        None
-    }
-
-    // ---- Changes of the cluster, for the faults `membership`, `wipe`, `transfer` and `snapshot` ----
-
-    /// What [`System::administer`] can do.
-    fn admin_commands(&self) -> &'static [AdminCommand] {
-        &[]
-    }
-    /// Carries out one of [`System::admin_commands`] for a node, and returns what the cluster answered.
+    /// Carries out one of [`Profile::admin_commands`] for a node, and returns what the cluster answered.
     fn administer<'a>(
         &'a self,
         command: AdminCommand,
@@ -202,80 +114,56 @@ pub trait System: Send + Sync {
         layout: &'a Layout,
     ) -> Boxed<'a, Result<String, String>> {
         let name = &layout.nodes[node].name;
-        let error = format!("`{}` does not support {command:?} ({name})", self.name());
+        let error = format!("`{}` does not support {command:?} ({name})", self.profile().name);
         Box::pin(std::future::ready(Err(error)))
     }
-    /// Whether a node must run before it is added to the cluster. By default it must not.
-    fn adds_running_nodes(&self) -> bool {
-        false
-    }
-
-    // ---- The state of the nodes, for the observer ----
-
-    /// What asks a node for its state, again and again. By default the observer has only [`System::status`].
+    /// What asks a node for its state, again and again. Without it, the observer has only [`System::status`].
     fn sampler(&self, _layout: Arc<Layout>, _node: usize) -> Option<Box<dyn Sampler>> {
         None
     }
-    /// What it promises. By default what Raft itself does.
-    fn promises(&self) -> Promises {
-        Promises::default()
-    }
-    /// Its longest election timeout in a run that asks for `asked`. By default that is not known.
-    fn election_timeout(&self, _asked: Duration) -> Option<Duration> {
-        None
-    }
-    /// A client whose reads come from the copy of this node alone, however old that is. By default there are no such reads.
+    /// A client whose reads come from the copy of this node alone, however old that is.
     fn local_reader(&self, _layout: Arc<Layout>, _node: usize) -> Option<Box<dyn Client>> {
         None
     }
-    /// Whether nodes write `trace.jsonl` into their folders, which is checked against the invariants of Raft.
-    fn writes_traces(&self) -> bool {
-        false
+    /// Its longest election timeout in a run that asks for `asked`, if that is known.
+    fn election_timeout(&self, _asked: Duration) -> Option<Duration> {
+        None
     }
-
-    // ---- The inside of our own node ----
-
-    /// Whether nodes have the bugs that `--defect` plants.
-    fn has_planted_bugs(&self) -> bool {
-        false
-    }
-
-    // ---- Elections, for `rafture tune` ----
-
     /// How to configure election timeouts and heartbeats.
     ///
     /// # Errors
     /// A sentence that says why the system cannot have this timing, or anything near it.
     fn timing_config(&self, _: &Timing) -> Result<TimingConfig, String> {
-        Err(format!("the election timeouts of `{}` cannot be configured", self.name()))
+        Err(format!("the election timeouts of `{}` cannot be configured", self.profile().name))
     }
-    /// The timing that it has if nobody configures one; `None` if that is not known.
-    fn default_timing(&self) -> Option<Timing> {
+    /// Itself, if its elections and its speed can be measured exactly.
+    fn measurable(&self) -> Option<&dyn Measurable> {
         None
     }
-    /// Its timings, if its operator sets them with one number. Such a system is measured through [`System::status`] and [`System::client`]
-    /// alone, and needs no election log. By default `None`.
-    fn timing_limits(&self) -> Option<TimingLimits> {
+    /// Itself, if it is a description.
+    fn described(&self) -> Option<&Described> {
         None
     }
+}
+
+impl dyn System + '_ {
+    /// The name that `--system` takes.
+    pub fn name(&self) -> &str {
+        &self.profile().name
+    }
+}
+
+/// What `rafture tune` and `rafture bench` need for exact measurements.
+pub trait Measurable: Send + Sync {
     /// The file in which a node reports elections.
-    fn election_log(&self, node: &NodeLayout) -> PathBuf {
-        node.folder.join("stderr.log")
-    }
+    fn election_log(&self, node: &NodeLayout) -> PathBuf;
     /// What a line of that file reports about an election. Most lines report nothing.
-    fn election_event(&self, _line: &[u8]) -> Option<ElectionEvent> {
-        None
-    }
-
-    // ---- Speed, for `rafture bench` and `rafture tune` ----
-
+    fn election_event(&self, line: &[u8]) -> Option<ElectionEvent>;
     /// A connection to the leader, made as a program would that wants speed.
     fn bench_connection<'a>(
         &'a self,
-        _: &'a NodeLayout,
-    ) -> Boxed<'a, Result<Arc<dyn BenchConnection>, String>> {
-        Box::pin(std::future::ready(Err(format!("`{}` has no client for benchmarks", self.name()))))
-    }
+        node: &'a NodeLayout,
+    ) -> Boxed<'a, Result<Arc<dyn BenchConnection>, String>>;
 }
 
 /// Asks one node for its state. It may keep a connection between two questions.
@@ -365,7 +253,7 @@ impl NodeLayout {
 }
 
 /// How the nodes of a cluster are configured.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Settings {
     /// The program `rafture`, which contains the built-in node.
     pub rafture: PathBuf,
@@ -432,18 +320,6 @@ pub struct Status {
     pub progress: u64,
 }
 
-/// How the leader of a system is known. Faults that are aimed at a role depend on it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Leadership {
-    /// Each node says whether it leads.
-    Reported,
-    /// A node leads if it is the only one that answers clients. In many systems no node is.
-    Inferred,
-    /// There is no leader, or no way to ask for it. The text is a hint for a user who aims a fault at a role.
-    Unknown(&'static str),
-}
-
 /// A command of an administrator to the cluster, about one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AdminCommand {
@@ -457,19 +333,13 @@ pub enum AdminCommand {
     Snapshot,
 }
 
-/// Something that `--option NAME=VALUE` changes about a system.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SystemOption {
-    /// Its name.
-    pub name: &'static str,
-    /// The possible values. The first is the default.
-    pub values: &'static [&'static str],
-    /// One line for `rafture systems`.
-    pub summary: &'static str,
-}
-
 /// The chosen values of options, by name.
 pub type Options = BTreeMap<String, String>;
+
+/// The systems that are written in Rust and need no file of the user. [`described::SHIPPED`] has the other ones that come with rafture.
+pub fn all() -> Vec<Box<dyn System>> {
+    vec![Box::new(rafture::new()), Box::new(etcd::new(None, &Options::new()))]
+}
 
 /// The system that a user names: one of [`all`], `maelstrom:PROGRAM`, or a description. With `@VERSION`, its nodes run the program in
 /// the user's cache. This function installs nothing.
@@ -477,42 +347,30 @@ pub type Options = BTreeMap<String, String>;
 /// # Errors
 /// A message that lists all names.
 pub fn named(name: &str) -> Result<Box<dyn System>, String> {
-    if let Some(command) = maelstrom::command_of(name) {
-        return Ok(Box::new(maelstrom::new(name, command, MaelstromOptions::default())));
-    }
-    if described::is_description(name) {
-        return Ok(Box::new(described::read(name)?));
-    }
-    if let Some(package) = Package::named(name)? {
-        return Ok(Box::new(Versioned { system: find(package::split(name).0)?, package }));
-    }
-    if find(name).is_err() && std::path::Path::new(name).is_file() {
-        return Err(format!(
-            "the file `{name}` is not read as a description (hint: the name of one ends with `.toml`; `maelstrom:{name}` runs a program for Maelstrom)"
-        ));
-    }
-    let shipped = described::SHIPPED.iter().map(|shipped| shipped.name).collect::<Vec<_>>().join(", ");
-    find(name)
-        .map_err(|error| format!("{}, {shipped}, maelstrom:PROGRAM, FILE.toml)", error.trim_end_matches(')')))
+    configured(name, &Options::new())
 }
 
-/// The system with this name and these options.
+/// The same with these options.
 ///
 /// # Errors
-/// A message that lists the possible options or values.
+/// A message that lists the possible names, options or values.
 pub fn configured(name: &str, options: &Options) -> Result<Box<dyn System>, String> {
     if let Some(command) = maelstrom::command_of(name) {
         return Ok(Box::new(maelstrom::new(name, command, MaelstromOptions::read(options)?)));
     }
-    let mut system = named(name)?;
+    let system: Box<dyn System> = if described::is_description(name) {
+        Box::new(described::read(name, options)?)
+    } else {
+        match (Package::named(name)?, package::split(name).0) {
+            (package, "etcd") => Box::new(etcd::new(package, options)),
+            (None, "rafture") => Box::new(rafture::new()),
+            _ => return Err(unknown(name)),
+        }
+    };
+    let known = Vec::from_iter(system.profile().options.iter().chain(&system.profile().settings));
     for (option, value) in options {
-        let own = system
-            .options()
-            .iter()
-            .map(|one| (one.name.to_owned(), one.values.iter().map(ToString::to_string).collect()));
-        let known: Vec<(String, Vec<String>)> = own.chain(described::operator::settings(&*system)).collect();
-        let Some((_, values)) = known.iter().find(|(known, _)| known == option) else {
-            let names: Vec<String> = known.iter().map(|(known, _)| format!("`{known}`")).collect();
+        let Some(SystemOption { values, .. }) = known.iter().find(|known| known.name == *option) else {
+            let names: Vec<String> = known.iter().map(|known| format!("`{}`", known.name)).collect();
             let hint =
                 if names.is_empty() { "it has none".into() } else { format!("it has {}", names.join(", ")) };
             return Err(format!("`{name}` has no option `{option}` (hint: {hint})"));
@@ -523,9 +381,20 @@ pub fn configured(name: &str, options: &Options) -> Result<Box<dyn System>, Stri
                 "the option `{option}` of `{name}` cannot be `{value}` (hint: one of {values})"
             ));
         }
-        system.set_option(option, value);
     }
     Ok(system)
+}
+
+/// The message for a name that no system has.
+fn unknown(name: &str) -> String {
+    if Path::new(name).is_file() {
+        return format!(
+            "the file `{name}` is not read as a description (hint: the name of one ends with `.toml`; `maelstrom:{name}` runs a program for Maelstrom)"
+        );
+    }
+    let own = all().into_iter().map(|system| system.name().to_owned());
+    let names = Vec::from_iter(own.chain(described::SHIPPED.iter().map(|shipped| shipped.name.into())));
+    format!("unknown system `{name}` (hint: one of {}, maelstrom:PROGRAM, FILE.toml)", names.join(", "))
 }
 
 /// Checks that a system supports every operation of a workload.
@@ -544,11 +413,16 @@ pub fn check_support(system: &dyn System, workload: &dyn Workload) -> Result<(),
 }
 
 /// The names of all workloads that a system supports. Those that its description defines come first.
-pub fn supported_workloads(system: &dyn System) -> Vec<&'static str> {
-    let offered = workload::all().into_iter().filter(|workload| described::own::offers(system, &**workload));
-    let built_in = offered.filter(|workload| unsupported(system, &**workload).is_none());
-    let own = described::own::all(system).into_iter().map(|workload| workload.name());
-    own.chain(built_in.map(|workload| workload.name())).collect()
+pub fn supported_workloads(system: &dyn System) -> Vec<String> {
+    let is_offered = |workload: &dyn Workload| system.described().is_none_or(|one| one.offers(workload));
+    let mut built_in = workload::all();
+    built_in.retain(|workload| is_offered(&**workload) && unsupported(system, &**workload).is_none());
+    let own = system
+        .described()
+        .into_iter()
+        .flat_map(Described::workloads)
+        .map(|workload| workload.name().to_owned());
+    own.chain(built_in.iter().map(|workload| workload.name().to_owned())).collect()
 }
 
 /// The workloads that a user names for a system, separated by commas.
@@ -556,7 +430,7 @@ pub fn supported_workloads(system: &dyn System) -> Vec<&'static str> {
 /// # Errors
 /// A message that lists all names.
 pub fn workloads(system: &dyn System, names: &str) -> Result<Vec<Box<dyn Workload>>, String> {
-    workload::named_beside(names, &described::own::all(system))
+    workload::named_beside(names, &system.described().map_or_else(Vec::new, Described::workloads))
 }
 
 /// A client for the operations of a workload.
@@ -573,9 +447,9 @@ pub(crate) fn client_for(
 }
 
 /// An operation of a workload that a system does not support.
-fn unsupported(system: &dyn System, workload: &dyn Workload) -> Option<&'static str> {
+fn unsupported(system: &dyn System, workload: &dyn Workload) -> Option<String> {
     let sample = workload.as_own().is_none().then(|| workload::sample(workload))?;
-    sample.into_iter().find(|operation| !system.supports(operation)).map(|operation| operation.f)
+    sample.into_iter().find(|operation| !system.supports(operation)).map(|operation| operation.f.into())
 }
 
 /// An error message if a program is not in the search path, with the Debian package that contains it.
@@ -596,23 +470,12 @@ pub fn absolute(file: &Path) -> std::io::Result<PathBuf> {
 
 /// The file of a program that is named without a folder, as a shell finds it.
 pub fn find_program(name: &Path) -> Option<PathBuf> {
-    let path = env::var_os("PATH").unwrap_or_default();
     let is_name = name.components().count() == 1 && !name.is_absolute();
-    env::split_paths(&path).map(|folder| folder.join(name)).find(|file| is_name && is_program(file))
+    is_name.then(|| which::which(name).ok())?
 }
 
 fn is_program(file: &Path) -> bool {
     file.metadata().is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
-}
-
-/// A script for [`Launch::setup`] that does not run as root, because the program refuses that. It keeps the files of root: only
-/// its user number is another one.
-fn as_ordinary_user(script: &str) -> String {
-    // Without this check, `initdb` would go on in the folder of its own program.
-    let check = r#"cd "$(pwd -P)" || { echo "this server gives up root, and then cannot enter the private folder of another user (hint: --store /tmp/runs)" >&2; exit 1; }"#;
-    let with_program = quoted(&format!("{check}\n{script}\nexec \"$0\" \"$@\""));
-    let as_user = format!(r#"unshare --map-user=1000 --map-group=1000 -- sh -c {with_program} "$0" "$@""#);
-    format!("[ \"$(id -u)\" != 0 ] || exec {as_user}\n{script}")
 }
 
 /// A word for a shell. A NUL byte stays, so that the start of the process fails with a message.
@@ -633,7 +496,7 @@ pub async fn start_cluster<E>(
         start(node)?;
         if node + 1 < layout.nodes.len() {
             // If the node does not answer, the cluster starts all the same, only more slowly.
-            let _ = timeout(system.start_timeout() / 3, system.wait_for_node(layout, node)).await;
+            let _ = timeout(system.profile().start_timeout / 3, system.wait_for_node(layout, node)).await;
         }
     }
     Ok(())
@@ -651,7 +514,8 @@ pub fn leader_of(statuses: &[Option<Status>]) -> Option<(usize, Status)> {
 
 /// Like [`leader_of`]. Within one term, or without terms, a node that accepts writes comes first.
 pub fn likeliest_leader(system: &dyn System, statuses: &[Option<Status>]) -> Option<(usize, Status)> {
-    leading(statuses).max_by_key(|&(node, status)| (status.term, system.accepts_writes(node)))
+    let accepts_writes = |node| system.described().is_some_and(|one| one.accepts_writes(node));
+    leading(statuses).max_by_key(|&(node, status)| (status.term, accepts_writes(node)))
 }
 
 fn leading(statuses: &[Option<Status>]) -> impl Iterator<Item = (usize, Status)> {
@@ -672,9 +536,10 @@ mod tests {
 
     #[test]
     fn a_workload_that_a_system_does_not_support_is_refused() {
-        let check = |name| check_support(&toy::new(), &*workload::find(name).expect("a workload"));
+        let nats = named("nats").expect("a system");
+        let check = |name| check_support(&*nats, &*workload::find(name).expect("a workload"));
         assert_eq!(check("register"), Ok(()));
-        let expected = "`toy` does not support `cas` of the workload `cas-register` (hint: one of register)";
+        let expected = "`nats` does not support `cas` of the workload `cas-register` (hint: one of register, set, g-set, broadcast)";
         assert_eq!(check("cas-register"), Err(expected.into()));
     }
 }

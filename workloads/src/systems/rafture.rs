@@ -1,4 +1,6 @@
 //! `rafture`: the built-in Raft node, a replicated key-value store that speaks RESP.
+//!
+//! It is written in Rust, because its flags follow from all [`Settings`] of a run. `examples/rafture.toml` describes it from outside.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,8 +23,8 @@ use super::elections::{ElectionEvent, ElectionRole, EventTime};
 use super::outcome::NoEffect;
 use super::timing::{Timing, TimingConfig, format_duration, format_range};
 use super::{
-    AdminCommand, Boxed, Client, Launch, Layout, NodeLayout, Route, STATUS_TIMEOUT, Settings, Status, System,
-    leader, transcript,
+    AdminCommand, Boxed, Client, Launch, Layout, Measurable, NodeLayout, Profile, Route, STATUS_TIMEOUT,
+    Settings, Status, System, leader, transcript,
 };
 use crate::bench::BenchConnection;
 use crate::endpoint::Endpoint;
@@ -50,10 +52,23 @@ const SESSION_TIMEOUT_MS: &str = "5000";
 /// One in so many operations of a session is sent again although it has succeeded. Faults alone cause few repeats.
 const REPEAT_EVERY: u64 = 7;
 
-pub(super) struct Rafture;
+pub(super) struct Rafture(Profile);
 
 pub(super) fn new() -> Rafture {
-    Rafture
+    use AdminCommand::{Add, Remove, Snapshot, Transfer};
+    let ms = Duration::from_millis;
+    Rafture(Profile {
+        supports_proxies: true,
+        promises: Promises::all(),
+        writes_traces: true,
+        has_planted_bugs: true,
+        has_strict_disk: true,
+        admin_commands: vec![Remove, Add, Transfer, Snapshot],
+        // The leader sends a new member the log before it counts as a voter.
+        adds_running_nodes: true,
+        default_timing: Some(Timing { election_timeout: (ms(150), ms(300)), heartbeat: ms(50) }),
+        ..Profile::new("rafture", "the built-in Raft node, a replicated key-value store")
+    })
 }
 
 /// Limits that the seed decides. Each node has its own, so that a run shows what several of them do.
@@ -104,12 +119,12 @@ fn first_members(nodes: usize, settings: &Settings) -> usize {
 }
 
 impl System for Rafture {
-    fn name(&self) -> &'static str {
-        "rafture"
+    fn profile(&self) -> &Profile {
+        &self.0
     }
 
-    fn summary(&self) -> &'static str {
-        "the built-in Raft node, a replicated key-value store"
+    fn missing_requirement(&self) -> Option<String> {
+        None
     }
 
     fn launch(&self, node: usize, layout: &Layout, settings: &Settings) -> Launch {
@@ -208,15 +223,6 @@ impl System for Rafture {
         client::new(RespProtocol::new(layout, &dialect, greeting), count, route)
     }
 
-    fn supports_proxies(&self) -> bool {
-        true
-    }
-
-    fn admin_commands(&self) -> &'static [AdminCommand] {
-        use AdminCommand::{Add, Remove, Snapshot, Transfer};
-        &[Remove, Add, Transfer, Snapshot]
-    }
-
     fn administer<'a>(
         &'a self,
         command: AdminCommand,
@@ -253,30 +259,8 @@ impl System for Rafture {
         node_commands::supports(operation)
     }
 
-    /// The leader sends a new member the log before it counts as a voter.
-    fn adds_running_nodes(&self) -> bool {
-        true
-    }
-
-    fn promises(&self) -> Promises {
-        Promises::all()
-    }
-
     fn election_timeout(&self, asked: Duration) -> Option<Duration> {
         Some(asked)
-    }
-
-    fn writes_traces(&self) -> bool {
-        true
-    }
-
-    fn has_planted_bugs(&self) -> bool {
-        true
-    }
-
-    fn default_timing(&self) -> Option<Timing> {
-        let ms = Duration::from_millis;
-        Some(Timing { election_timeout: (ms(150), ms(300)), heartbeat: ms(50) })
     }
 
     fn timing_config(&self, timing: &Timing) -> Result<TimingConfig, String> {
@@ -291,6 +275,12 @@ impl System for Rafture {
         Ok(TimingConfig { lines: vec![line], note: None, effective: *timing })
     }
 
+    fn measurable(&self) -> Option<&dyn Measurable> {
+        Some(self)
+    }
+}
+
+impl Measurable for Rafture {
     fn election_log(&self, node: &NodeLayout) -> PathBuf {
         node.folder.join(TRACE)
     }
@@ -599,12 +589,12 @@ mod tests {
         ] {
             let line = format!(r#"{{"time":7,"event":"role","role":"{role}","term":3,"leader":{leader}}}"#);
             let expected = ElectionEvent { time: EventTime::Monotonic(7), term: 3, role: expected };
-            assert_eq!(Rafture.election_event(line.as_bytes()), Some(expected), "{line}");
+            assert_eq!(new().election_event(line.as_bytes()), Some(expected), "{line}");
         }
         for line in
             [r#"{"time":7,"event":"save","term":3,"vote":"n2"}"#, r#"{"time":7,"event":"role","ro"#, ""]
         {
-            assert_eq!(Rafture.election_event(line.as_bytes()), None, "{line}");
+            assert_eq!(new().election_event(line.as_bytes()), None, "{line}");
         }
     }
 }

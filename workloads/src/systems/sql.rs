@@ -13,9 +13,9 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::task::JoinHandle;
 
-use super::client::{self, Attempt, Protocol, Refusal};
+use super::client::{Attempt, Protocol, Refusal};
 use super::outcome::{self, NoEffect};
-use super::{Client, Layout, NodeLayout, Route};
+use super::{Layout, NodeLayout};
 use crate::node_commands;
 use crate::operation::{Access, Completion, Operation, Step};
 
@@ -33,6 +33,8 @@ pub(crate) struct Dialect {
     pub(super) end: &'static str,
     /// The first statement of a session. It gives single statements the isolation level of transactions, if they have another one.
     pub(super) first: &'static str,
+    /// Makes the table, unless it is there.
+    pub(super) create: &'static str,
     /// Begins a transaction.
     pub(super) begin: &'static str,
     /// Sets a value. `{key}` and `{value}` are replaced.
@@ -76,13 +78,8 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// Connects to a node.
-    pub(super) async fn open(dialect: &'static Dialect, node: &NodeLayout) -> Result<Session, SqlError> {
-        Session::open_with(dialect, node, &[]).await
-    }
-
-    /// The same with further arguments. They come last, so they replace the usual user and database.
-    pub(super) async fn open_with(
+    /// Connects to a node. The further `arguments` come last, so they replace the usual user and database.
+    pub(super) async fn open(
         dialect: &'static Dialect,
         node: &NodeLayout,
         arguments: &[String],
@@ -158,7 +155,7 @@ impl Session {
 }
 
 pub(super) struct SqlProtocol {
-    /// The further arguments for each node, if there are any.
+    /// The further arguments for each node.
     arguments: Vec<Vec<String>>,
     layout: Arc<Layout>,
     dialect: &'static Dialect,
@@ -166,10 +163,10 @@ pub(super) struct SqlProtocol {
     starting: BTreeMap<usize, JoinHandle<Result<Session, SqlError>>>,
 }
 
-/// A client for the databases of `layout`.
-pub(super) fn client(layout: Arc<Layout>, dialect: &'static Dialect, route: Route) -> Box<dyn Client> {
-    let count = layout.nodes.len();
-    client::new(SqlProtocol::new(layout, dialect, Vec::new()), count, route)
+/// Whether an operation needs only stored values, and no repetition.
+pub(super) fn supports(operation: &Operation) -> bool {
+    let is_simple = operation.steps.iter().all(|step| step.access.is_simple());
+    !operation.steps.is_empty() && is_simple && !operation.is_repeatable
 }
 
 impl SqlProtocol {
@@ -209,10 +206,9 @@ impl Protocol for SqlProtocol {
             return Ok(session);
         }
         let (layout, dialect) = (Arc::clone(&self.layout), self.dialect);
-        let arguments = self.arguments.get(node).cloned().unwrap_or_default();
-        let start = || {
-            tokio::spawn(async move { Session::open_with(dialect, &layout.nodes[node], &arguments).await })
-        };
+        let arguments = self.arguments[node].clone();
+        let start =
+            || tokio::spawn(async move { Session::open(dialect, &layout.nodes[node], &arguments).await });
         let started = self.starting.entry(node).or_insert_with(start).await;
         self.starting.remove(&node);
         let started = started.map_err(io::Error::from).map_err(SqlError::from).flatten();

@@ -27,7 +27,6 @@ pub struct TimingConfig {
 
 /// The timings of a system whose operator sets one number.
 #[derive(Debug, Clone, Copy, PartialEq)]
-#[non_exhaustive]
 pub struct TimingLimits {
     /// The lowest and the highest value of its shortest election timeout.
     pub shortest: (Duration, Duration),
@@ -173,7 +172,7 @@ pub(super) fn format_duration(time: Duration) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::find;
+    use super::super::named;
     use super::*;
 
     fn timing(low_us: u64, high_us: u64, heartbeat_us: u64) -> Timing {
@@ -182,7 +181,7 @@ mod tests {
     }
 
     fn config(system: &str, timing: &Timing) -> Result<TimingConfig, String> {
-        find(system).expect("a system").timing_config(timing)
+        named(system).expect("a system").timing_config(timing)
     }
 
     #[test]

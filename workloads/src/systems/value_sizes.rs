@@ -3,16 +3,16 @@
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::SystemOption;
+use super::Options;
 use crate::operation::{Access, Operation};
 
-pub(super) const OPTION: SystemOption = SystemOption {
-    name: "value-sizes",
-    values: &["small", "mixed"],
-    summary: "with `mixed`, a quarter of the written values get a padding of up to 60,000 spaces",
-};
+/// The name of the option, its values and its summary.
+pub(super) const NAME: &str = "value-sizes";
+pub(super) const VALUES: [&str; 2] = ["small", "mixed"];
+pub(super) const SUMMARY: &str =
+    "with `mixed`, a quarter of the written values get a padding of up to 60,000 spaces";
 
-/// A description with this placeholder in the body of a request has [`OPTION`].
+/// A description with this placeholder in the body of a request has the option.
 pub(super) const PLACEHOLDER: &str = "{value-padding}";
 
 /// Its values always get the largest padding. No workload has so many keys.
@@ -20,15 +20,15 @@ pub(crate) const FILLER_KEY: &str = "k999999999";
 /// Some servers refuse more than 64 KiB.
 const PADDING_MAX: usize = 60_000;
 
-/// A value of [`OPTION`].
+/// A value of the option.
 #[derive(Clone, Copy, Default)]
 pub(super) struct ValueSizes {
     is_mixed: bool,
 }
 
 impl ValueSizes {
-    pub(super) fn named(value: &str) -> ValueSizes {
-        ValueSizes { is_mixed: value == OPTION.values[1] }
+    pub(super) fn of(options: &Options) -> ValueSizes {
+        ValueSizes { is_mixed: options.get(NAME).is_some_and(|value| value == VALUES[1]) }
     }
 
     /// The padding for the first value that an operation writes.
@@ -71,7 +71,8 @@ mod tests {
     fn mixed_values_have_all_sizes_and_are_read_as_their_numbers() {
         let sizes = |name: &str| {
             Vec::from_iter((0..2000).map(|value| {
-                let text = ValueSizes::named(name).padded(value, &Operation::write("k", value));
+                let text = ValueSizes::of(&[(NAME.into(), name.into())].into())
+                    .padded(value, &Operation::write("k", value));
                 assert_eq!(node_commands::value(text.as_bytes()), value);
                 text.len()
             }))

@@ -74,7 +74,7 @@ impl<F: Fn(&mut Chooser) -> Operation + Send> Generator for Stateless<F> {
 }
 
 impl Workload for Definition {
-    fn name(&self) -> &'static str {
+    fn name(&self) -> &str {
         self.name
     }
 
@@ -86,8 +86,8 @@ impl Workload for Definition {
         self.model
     }
 
-    fn operations(&self) -> &'static [&'static str] {
-        self.operations
+    fn operations(&self) -> Vec<&str> {
+        self.operations.to_vec()
     }
 
     fn generator(&self, chooser: Chooser) -> Box<dyn Generator> {

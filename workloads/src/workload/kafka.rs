@@ -47,7 +47,7 @@ impl Generator for KafkaGenerator {
 
     fn learn(&mut self, operation: &Operation, completion: &Completion) {
         self.log.learn(operation, completion);
-        if let (LIST, Some(key)) = (operation.f, operation.value[0].as_str()) {
+        if let (LIST, Some(key)) = (&*operation.f, operation.value[0].as_str()) {
             // Without an answer, the consumer starts at the beginning.
             let committed =
                 if let Completion::Ok(offsets) = completion { offsets[key].as_u64() } else { None };

@@ -100,7 +100,7 @@ impl Generator for LogGenerator {
         if let Some((key, next)) = next_offset(operation, completion) {
             self.positions.insert(key.to_owned(), next);
         }
-        if let ("send", Completion::Ok(result)) = (operation.f, completion)
+        if let ("send", Completion::Ok(result)) = (&*operation.f, completion)
             && let Some(offset) = result[0][2][0].as_u64()
         {
             let mut ends = self.ends.lock();

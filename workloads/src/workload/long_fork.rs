@@ -35,7 +35,10 @@ fn next(choose: &mut Chooser, written: &AtomicU64) -> Operation {
         return read_group(written.load(Ordering::Relaxed).saturating_sub(1) / GROUP);
     }
     let register = written.fetch_add(1, Ordering::Relaxed);
-    Operation { f: "write", ..transaction(vec![Step { key: name(register), access: Access::Write(1) }]) }
+    Operation {
+        f: "write".into(),
+        ..transaction(vec![Step { key: name(register), access: Access::Write(1) }])
+    }
 }
 
 fn last(written: &AtomicU64) -> Vec<Operation> {
@@ -50,7 +53,7 @@ fn name(register: u64) -> String {
 
 fn read_group(group: u64) -> Operation {
     let read = |register| Step { key: name(register), access: Access::Read };
-    Operation { f: "read", ..transaction((group * GROUP..(group + 1) * GROUP).map(read).collect()) }
+    Operation { f: "read".into(), ..transaction((group * GROUP..(group + 1) * GROUP).map(read).collect()) }
 }
 
 #[cfg(test)]
@@ -74,7 +77,7 @@ mod tests {
         };
         for register in 0..2 {
             let write = transaction(vec![Step { key: name(register), access: Access::Write(1) }]);
-            add(register, Operation { f: "write", ..write }, vec![Value::Null]);
+            add(register, Operation { f: "write".into(), ..write }, vec![Value::Null]);
         }
         for (process, read) in (2..).zip(reads) {
             let found = |written| if written == 1 { json!(1) } else { Value::Null };

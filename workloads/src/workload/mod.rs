@@ -21,10 +21,45 @@ use crate::systems::described::groups::Groups;
 use crate::systems::described::own::OwnWorkload;
 pub(crate) use kafka::{COMMIT, LIST};
 
+/// Declares one module for each name, and a function `all` that lists what their functions `new` return. So a new workload takes one file
+/// and its name in one list.
+///
+/// `cargo fmt` does not see modules that a macro declares: format such a file with `rustfmt FILE`.
+macro_rules! registry {
+    ($($module:ident),+ $(,)?) => {
+        $(mod $module;)+
+
+        /// All built-in workloads, in the order in which they are listed.
+        pub fn all() -> Vec<Box<dyn Workload>> {
+            vec![$(Box::new($module::new())),+]
+        }
+    };
+}
+
 registry!(
-    Workload,
-    "workload": register, cas_register, append, rw_register, bank, long_fork, set, queue, log, counter,
-    sessions, unique_ids, lock, lease, watch, revisions, kubernetes, g_set, broadcast, g_counter, pn_counter, echo, kafka,
+    register,
+    cas_register,
+    append,
+    rw_register,
+    bank,
+    long_fork,
+    set,
+    queue,
+    log,
+    counter,
+    sessions,
+    unique_ids,
+    lock,
+    lease,
+    watch,
+    revisions,
+    kubernetes,
+    g_set,
+    broadcast,
+    g_counter,
+    pn_counter,
+    echo,
+    kafka,
     at_least_once,
 );
 
@@ -41,14 +76,14 @@ const LIFE_MAX: f64 = 256.0;
 /// A kind of load.
 pub trait Workload: Send + Sync {
     /// The name that `--workload` takes.
-    fn name(&self) -> &'static str;
+    fn name(&self) -> &str;
     /// One line for `rafture systems`.
     fn summary(&self) -> &'static str;
     /// The model that must explain the history.
     fn model(&self) -> ModelKind;
     /// Every kind of operation that the workload asks for, by the name that histories use (`f`).
     /// A run in which one of them never succeeds proves nothing.
-    fn operations(&self) -> &'static [&'static str];
+    fn operations(&self) -> Vec<&str>;
     /// Creates the generator of one client.
     fn generator(&self, chooser: Chooser) -> Box<dyn Generator>;
 
@@ -76,6 +111,20 @@ pub trait Workload: Send + Sync {
     }
 }
 
+/// The built-in workload with this name.
+///
+/// # Errors
+/// A message that lists all of them.
+pub fn find(name: &str) -> Result<Box<dyn Workload>, String> {
+    all().into_iter().find(|known| known.name() == name).ok_or_else(|| unknown(name, &[]))
+}
+
+fn unknown(name: &str, own: &[OwnWorkload]) -> String {
+    let built_in = all();
+    let names = Vec::from_iter(own.iter().map(Workload::name).chain(built_in.iter().map(|one| one.name())));
+    format!("unknown workload `{name}` (hint: one of {})", names.join(", "))
+}
+
 /// The workloads that a user names, separated by commas. They use one cluster at the same time, with different keys.
 ///
 /// # Errors
@@ -91,10 +140,7 @@ pub fn named_beside(names: &str, own: &[OwnWorkload]) -> Result<Vec<Box<dyn Work
             return Ok(Box::new(found.clone()) as Box<dyn Workload>);
         }
         let built_in = OTHER_NAMES.iter().find(|(other, _)| *other == name).map_or(name, |(_, usual)| usual);
-        find(built_in).map_err(|_| {
-            let all = own.iter().map(Workload::name).chain(all().into_iter().map(|one| one.name()));
-            format!("unknown workload `{built_in}` (hint: one of {})", Vec::from_iter(all).join(", "))
-        })
+        find(built_in).map_err(|_| unknown(built_in, own))
     };
     let workloads: Vec<_> = names.split(',').map(|name| find(name.trim())).collect::<Result<_, _>>()?;
     let known: BTreeSet<&str> = workloads.iter().map(|workload| workload.name()).collect();
@@ -150,19 +196,16 @@ pub struct Chooser {
     pub(crate) groups: Option<Groups>,
 }
 
-// Releases promise both. `Groups` hides them, because it holds the compiled expressions of a description, which never change.
-impl std::panic::UnwindSafe for Chooser {}
-impl std::panic::RefUnwindSafe for Chooser {}
-
 /// The key that a client must use, and the operation that it should prefer. The generator owns the [`Chooser`], so the client keeps a
 /// clone of this.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Pin(Arc<Mutex<(Option<String>, Option<&'static str>)>>);
+pub(crate) struct Pin(Arc<Mutex<(Option<String>, Option<String>)>>);
 
 impl Pin {
-    pub(crate) fn set(&self, key: &str, wanted: Option<&'static str>) {
+    pub(crate) fn set(&self, key: &str, wanted: Option<&str>) {
         // Operations without steps have the empty key.
-        *self.0.lock().expect("no panic with the lock") = ((!key.is_empty()).then(|| key.to_owned()), wanted);
+        *self.0.lock().expect("no panic with the lock") =
+            ((!key.is_empty()).then(|| key.to_owned()), wanted.map(str::to_owned));
     }
 
     fn get(&self) -> Option<String> {
@@ -231,8 +274,8 @@ impl Chooser {
     }
 
     /// The operation that the proof of service needs. A generator with very small weights should choose it whenever it can.
-    pub(crate) fn wanted(&self) -> Option<&'static str> {
-        self.pin.0.lock().expect("no panic with the lock").1
+    pub(crate) fn wanted(&self) -> Option<String> {
+        self.pin.0.lock().expect("no panic with the lock").1.clone()
     }
 
     /// The client uses the same collections as all other clients with this `age`.
@@ -344,7 +387,7 @@ pub(crate) fn sample(workload: &dyn Workload) -> Vec<Operation> {
     let mut next = || {
         let operation = generator.next();
         // Only a poll that returns a message is followed by a commit.
-        let completion = match operation.f {
+        let completion = match &*operation.f {
             "poll" => operation.succeed(vec![json!([1])]),
             // Only a list with a revision is followed by a watch.
             "kv-range" => Completion::Ok(json!({ "header": { "revision": 1 } })),
@@ -363,8 +406,9 @@ mod tests {
     #[test]
     fn every_workload_asks_for_exactly_the_operations_that_it_names() {
         for workload in all() {
-            let asked: BTreeSet<&str> = sample(&*workload).iter().map(|operation| operation.f).collect();
-            let named: BTreeSet<&str> = workload.operations().iter().copied().collect();
+            let sample = sample(&*workload);
+            let asked: BTreeSet<&str> = sample.iter().map(|operation| &*operation.f).collect();
+            let named: BTreeSet<&str> = workload.operations().into_iter().collect();
             // The seed decides which further requests etcd gets.
             let has_more = workload.model() == ModelKind::Etcd && asked.is_superset(&named);
             assert!(asked == named || has_more, "{}: {asked:?}", workload.name());

@@ -106,7 +106,7 @@ fn outcome(behaviors: &[Behavior], operation: &Operation) -> (String, usize) {
 }
 
 fn outcome_at(layout: &Arc<Layout>, operation: &Operation) -> (String, usize) {
-    let system = systems::find("rafture").expect("the built-in system");
+    let system = systems::named("rafture").expect("the built-in system");
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let (completion, node) = runtime.block_on(async {
         let mut client = system.client(Arc::clone(layout), Route::Leader(0));
@@ -170,7 +170,7 @@ fn redirections_are_followed() {
 /// Sends load to one node until 200 operations have started, and returns the recorded events.
 fn events(workload: &str, concurrency: usize, rate: Option<f64>, behavior: Behavior) -> Vec<Event> {
     let address = node(behavior, Arc::default());
-    let (system, workload) = (systems::find("rafture"), workload::find(workload));
+    let (system, workload) = (systems::named("rafture"), workload::find(workload));
     let (system, workload) = (system.expect("a system"), workload.expect("a workload"));
     let load = Load { concurrency, rate, operation_timeout: Some(Duration::from_millis(100)), seed: 3 };
     let ticks = AtomicU64::new(0);

@@ -270,22 +270,13 @@ fn launched(timeout_ms: u64, heartbeat_ms: u64, flag: &str) -> String {
         rafture: "/nowhere".into(),
         election_timeout: (timeout, timeout * 2),
         heartbeat: Duration::from_millis(heartbeat_ms),
-        pre_vote: None,
         seed: 1,
-        defect: None,
-        workload: String::new(),
         traced: true,
-        changes_members: false,
-        joins: false,
-        restarts: None,
-        is_emulated: false,
-        varies: false,
         has_correct_clocks: true,
-        audits_disks: false,
-        has_late_messages: false,
+        ..Settings::default()
     };
     let layout = layout(&[([10, 0, 0, 1], 7000).into(), ([10, 0, 0, 2], 7000).into()]);
-    let launch = systems::find("etcd").expect("a system").launch(1, &layout, &settings);
+    let launch = systems::named("etcd").expect("a system").launch(1, &layout, &settings);
     let values: BTreeMap<&str, &str> =
         launch.arguments.chunks(2).map(|pair| (pair[0].as_str(), pair[1].as_str())).collect();
     values[flag].to_owned()
@@ -317,7 +308,7 @@ async fn the_other_members_start_when_the_first_one_answers() {
         started.push((node, answered.get()));
         Ok::<(), String>(())
     };
-    let system = systems::find("etcd").expect("a system");
+    let system = systems::named("etcd").expect("a system");
     let (result, ()) = tokio::join!(systems::start_cluster(&*system, &layout, start), first);
     assert_eq!((result, started), (Ok(()), vec![(0, false), (1, true), (2, true)]));
 }

@@ -104,7 +104,8 @@ impl Explorer<'_> {
         let limit = time(LOAD_S - 1.0 + self.state().measured.restart_s);
         let once = ListedFault::during(FaultSpec::recorded(fault), 500..2000);
         let run = self.canary_run(fault).with_faults(FaultList::from_iter([once])).with("time-limit", limit);
-        (self.space.system.client_command().is_empty() && self.space.plan(&run).is_ok()).then_some(run)
+        (self.space.system.profile().client_command.is_empty() && self.space.plan(&run).is_ok())
+            .then_some(run)
     }
 
     /// A try whose fault waits for the first writes of a client process. After a slow restart, the next fault would come before them too.
@@ -117,7 +118,8 @@ impl Explorer<'_> {
         ];
         let limit = time(FIRST_WRITES_MS as f64 / 1e3 + LOAD_S + restart_s);
         let run = self.canary_run(fault).with_faults(FaultList::from_iter(steps)).with("time-limit", limit);
-        let is_needed = !self.space.system.client_command().is_empty() && (number > 1 || restart_s > LOAD_S);
+        let is_needed =
+            !self.space.system.profile().client_command.is_empty() && (number > 1 || restart_s > LOAD_S);
         (is_needed && self.space.plan(&run).is_ok()).then_some(run)
     }
 

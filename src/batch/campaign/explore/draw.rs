@@ -129,11 +129,16 @@ impl<'a> Draw<'a> {
 
     /// Changes each option whose name or summary speaks of snapshots.
     pub(super) fn change_snapshot_options(&mut self) {
-        for option in
-            self.space.system.options().iter().filter(|one| self.space.options.contains_key(one.name))
+        for option in self
+            .space
+            .system
+            .profile()
+            .options
+            .iter()
+            .filter(|one| self.space.options.contains_key(&one.name))
         {
-            if [option.name, option.summary].iter().any(|text| text.to_lowercase().contains("snap")) {
-                self.change_option(option.name);
+            if [&option.name, &option.summary].iter().any(|text| text.to_lowercase().contains("snap")) {
+                self.change_option(&option.name);
             }
         }
     }
@@ -152,7 +157,7 @@ impl<'a> Draw<'a> {
         if rate.or(usual.rate).is_some() {
             self.settings.rate = Some(expected);
         }
-        if self.space.system.client_command().is_empty() {
+        if self.space.system.profile().client_command.is_empty() {
             // Each workload needs both routes to each node.
             let pairs = self.nodes * self.mix_workloads(expected);
             let clients = self.nodes * self.pick(weights::CLIENTS_PER_NODE);

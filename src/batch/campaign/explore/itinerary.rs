@@ -84,8 +84,8 @@ impl Itinerary {
     /// Notes a run that was drawn.
     pub(super) fn plan(&mut self, stops: &[(Situation, SequenceId)]) {
         // If no run is possible for a situation, it must not keep the night in its first round.
-        if stops.iter().all(|(one, _)| self.situations.contains_key(one.name)) {
-            let open = self.possible.iter().find(|one| !self.situations.contains_key(one.name));
+        if stops.iter().all(|(one, _)| self.situations.contains_key(&one.name)) {
+            let open = self.possible.iter().find(|one| !self.situations.contains_key(&one.name));
             self.situations.extend(open.map(|one| (one.name, (1, Visits::default()))));
         }
         if let Some((_, sequence)) = stops.first() {
@@ -125,7 +125,7 @@ impl Itinerary {
 
     /// A night begins with each situation once, because its budget may be short.
     pub(super) fn has_unvisited(&self) -> bool {
-        self.possible.iter().any(|one| !self.situations.contains_key(one.name))
+        self.possible.iter().any(|one| !self.situations.contains_key(&one.name))
     }
 
     /// The situations to visit, the most urgent first. `sequence` says which of its sequences the seed takes, if one is possible.
@@ -133,7 +133,7 @@ impl Itinerary {
         let open = self.possible.iter().copied().filter(|&one| !self.is_futile(one));
         let mut all = Vec::from_iter(open.filter_map(|one| Some((one, sequence(one)?))));
         all.sort_by_cached_key(|(one, sequence)| {
-            let (runs, visits) = self.situations.get(one.name).cloned().unwrap_or_default();
+            let (runs, visits) = self.situations.get(&one.name).cloned().unwrap_or_default();
             let is_missed = visits.tried > 0 && !visits.is_reached() && runs <= URGENT_RUNS;
             let turns = self.sequences.get(sequence).copied().unwrap_or(if is_costly(*one, *sequence) {
                 COSTLY_VISIT - 1
@@ -147,7 +147,7 @@ impl Itinerary {
 
     /// Whether the attempts so far show that this system cannot have the fact of a situation.
     fn is_futile(&self, situation: Situation) -> bool {
-        let of = |one: &Situation| self.situations.get(one.name).map(|(_, visits)| visits);
+        let of = |one: &Situation| self.situations.get(&one.name).map(|(_, visits)| visits);
         let mut alike = self.possible.iter().filter(|one| one.proof() == situation.proof()).filter_map(of);
         let worked = of(&situation).map_or(0, |visits| visits.reached.min(visits.provable));
         let is_tried_enough = match situation.proof() {

@@ -64,7 +64,7 @@ impl Explorer<'_> {
     pub(super) fn measure(&self) -> Result<Option<Measured>, Error> {
         let (space, usual) = (&self.space, &self.space.usual);
         // A client process spends its first seconds on its start.
-        let limit = if space.system.client_command().is_empty() { "2s" } else { WARM_UP };
+        let limit = if space.system.profile().client_command.is_empty() { "2s" } else { WARM_UP };
         let described = space.plain().with("time-limit", limit).with_seed(self.seed(1));
         let Some(first) = self.first_run(&described)? else { return Ok(None) };
         let stated = space.system.election_timeout(usual.election_timeout.high);

@@ -7,7 +7,6 @@ use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::failures::Accepted;
 use rafture_reports::campaign::{Feature, Features, Setup};
 use rafture_reports::results::violations::{Kind, Violation};
-use rafture_workloads::systems::described::operator;
 
 use super::settings::Settings;
 use super::{Explorer, MEASURED_FILE, Made, Purpose, State};
@@ -81,7 +80,7 @@ impl Explorer<'_> {
     pub(super) fn try_add(&self) -> Result<(), Error> {
         let mut both = Vec::from_iter(self.space.workloads.iter().map(|(name, _)| &**name));
         both.retain(|name| {
-            ["set", "counter"].contains(name) && operator::has_ambiguous_add(&*self.space.system)
+            ["set", "counter"].contains(name) && self.space.system.profile().has_ambiguous_add
         });
         if both.len() == 2 {
             let line = self.find_refused_workloads(&self.light().with("workload", both.join(",")))?;

@@ -47,7 +47,7 @@ pub(super) struct Space {
     /// With the number of their different requests.
     pub(super) workloads: Vec<(String, usize)>,
     /// The first value is the plain one: the default, unless that gives up a guarantee.
-    pub(super) options: BTreeMap<&'static str, Vec<&'static str>>,
+    pub(super) options: BTreeMap<String, Vec<String>>,
     pub(super) faults: FaultList,
     guarantees: Guarantees,
 }
@@ -68,7 +68,7 @@ impl Space {
         }
         let system = usual.configured_system()?;
         let (guarantees, faults, (sizes, workloads, options)) =
-            (Guarantees::of(&*system), FaultList::none(), <_>::default());
+            (system.profile().guarantees.clone(), FaultList::none(), <_>::default());
         let mut space = Space { system, usual, fixed, axes, sizes, workloads, options, faults, guarantees };
         (space.sizes, space.workloads, space.options) =
             (space.possible_sizes(), space.fair_workloads(), space.safe_options());
@@ -88,7 +88,10 @@ impl Space {
         match &self.guarantees.cluster_sizes[..] {
             _ if self.is_given("nodes") || self.usual.nodes == 1 => vec![self.usual.nodes],
             [] => (1..=7)
-                .filter(|&nodes| nodes == 1 || self.system.missing_connection(nodes).is_none())
+                .filter(|&nodes| {
+                    nodes == 1
+                        || self.system.described().and_then(|one| one.missing_connection(nodes)).is_none()
+                })
                 .collect(),
             sizes => sizes.to_vec(),
         }
@@ -101,32 +104,36 @@ impl Space {
             || usual.system.is_maelstrom();
         let only = (self.is_given("workload") || is_special)
             .then_some(&*usual.workload)
-            .or(self.guarantees.workload);
+            .or(self.guarantees.workload.as_deref());
         let consistency: Option<Consistency> = usual.consistency.as_ref().and_then(|name| name.parse().ok());
         let fits = |name: &str| {
             // An own workload has its own checker.
             workload::find(name).map_or(true, |one| consistency.is_none_or(|asked| asked.fits(one.model())))
         };
         let mut all = guarantees::workloads_by_variety(&*self.system);
-        all.retain(|(name, _)| only.is_none() && !WEAK_WORKLOADS.contains(name) && fits(name));
+        all.retain(|(name, _)| only.is_none() && !WEAK_WORKLOADS.contains(&&**name) && fits(name));
         if all.is_empty() {
             return vec![(only.unwrap_or(&usual.workload).to_owned(), 1)];
         }
         // The first one is that of the plain run.
         all.sort_by_key(|(name, _)| !usual.workload.split(',').any(|part| part == *name));
-        all.into_iter().map(|(name, variety)| (name.to_owned(), variety)).collect()
+        all
     }
 
-    fn safe_options(&self) -> BTreeMap<&'static str, Vec<&'static str>> {
-        let open =
-            self.system.options().iter().filter(|option| !self.is_given(&format!("option {}", option.name)));
+    fn safe_options(&self) -> BTreeMap<String, Vec<String>> {
+        let open = self
+            .system
+            .profile()
+            .options
+            .iter()
+            .filter(|option| !self.is_given(&format!("option {}", option.name)));
         let safe = open.filter_map(|option| {
             let loss =
-                |value: &&str| self.guarantees.options.get(&format!("{}={value}", option.name)).copied();
+                |value: &String| self.guarantees.options.get(&format!("{}={value}", option.name)).copied();
             let mut values = option.values.to_vec();
             values.retain(|value| loss(value) != Some(GivesUp::Consistency));
             values.sort_by_key(loss);
-            (!values.is_empty()).then_some((option.name, values))
+            (!values.is_empty()).then(|| (option.name.clone(), values))
         });
         safe.collect()
     }
@@ -149,8 +156,9 @@ impl Space {
                 .filter(|mild| all.contains(&FaultSpec::of(mild.kind)))
                 .collect();
         }
-        let is_avoided =
-            |fault| features::of_fault(fault).iter().any(|name| self.system.avoided_faults().contains(name));
+        let is_avoided = |fault| {
+            features::of_fault(fault).iter().any(|name| self.system.profile().avoided_faults.contains(name))
+        };
         let all = all.into_iter().map(|fault| {
             if fault.is("crash-point") && is_avoided(fault) { features::killing_crash_point() } else { fault }
         });
@@ -193,7 +201,7 @@ impl Space {
     }
 
     pub(super) fn knows_leader(&self) -> bool {
-        self.system.leadership() == Leadership::Reported
+        self.system.profile().leadership == Leadership::Reported
     }
 
     pub(super) fn plain_size(&self) -> usize {
@@ -233,7 +241,9 @@ impl Space {
         let mut settings =
             Settings::default().with_nodes(self.usual.nodes).with("workload", &self.usual.workload);
         settings.faults.clone_from(&self.usual.faults);
-        for option in self.system.options().iter().filter(|option| self.options.contains_key(option.name)) {
+        for option in
+            self.system.profile().options.iter().filter(|option| self.options.contains_key(&option.name))
+        {
             settings.set("option", format!("{}={}", option.name, option.values[0]));
         }
         example
@@ -247,7 +257,7 @@ impl Space {
     fn flags(&self, settings: &Settings) -> Vec<Flag> {
         let is_fixed = |name: &str| self.fixed.iter().any(|flag| key(&flag.name, &flag.value) == name);
         let is_default = |value: &str| {
-            self.system.options().iter().any(|one| value == format!("{}={}", one.name, one.values[0]))
+            self.system.profile().options.iter().any(|one| value == format!("{}={}", one.name, one.values[0]))
         };
         // After a crash, a run would only wait for a dead cluster.
         let all = settings
@@ -268,7 +278,7 @@ impl Space {
         }
         let plan = RunPlan::new(&meaning(&flags).map_err(Error::Argument)?)?;
         flags.retain(|flag| plan.ignores(flag, &*self.system).is_none());
-        let loses_durability = self.system.options().iter().any(|option| {
+        let loses_durability = self.system.profile().options.iter().any(|option| {
             let chosen =
                 plan.arguments.options.iter().find(|one| one.starts_with(&format!("{}=", option.name)));
             let value = chosen.cloned().unwrap_or_else(|| format!("{}={}", option.name, option.values[0]));
@@ -300,10 +310,10 @@ impl Space {
             .iter()
             .filter(|_| !self.is_given("workload"))
             .map(|(name, _)| format!("workload={name}"));
-        let options = self.system.options().iter().flat_map(|option| {
+        let options = self.system.profile().options.iter().flat_map(|option| {
             let values = self
                 .options
-                .get(option.name)
+                .get(&option.name)
                 .into_iter()
                 .flatten()
                 .filter(|value| **value != option.values[0]);

@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::clients;
-use super::clients::prober::{Failure, Probed, Prober};
+use super::clients::prober::{ProbeError, Probed, Prober};
 use super::file::probe::{At, Probe, Transport};
 use super::groups::Subject;
 use super::plan::Plan;
@@ -147,7 +147,7 @@ impl Admin<'_> {
             ));
         };
         let (name, Err(failure)) = ended.map_err(|error| error.to_string())? else { return Ok(()) };
-        if let Failure::Refused(refusal) = &failure {
+        if let ProbeError::Refused(refusal) = &failure {
             steps.first_refusal.get_or_insert_with(|| format!("{name}: {refusal}"));
         }
         let error = format!("{name}: {}", String::from(failure));
@@ -173,7 +173,7 @@ mod tests {
             file.path().display()
         );
         let description = Arc::into_inner(described(&text)).expect("one owner");
-        let (system, layout) = (Described::new("a", description), layout(1));
+        let (system, layout) = (Described::new("a", "", description, &[].into()), layout(1));
         let preparing = async {
             while timeout(Duration::from_millis(20), system.prepare(&layout)).await != Ok(Ok(())) {}
         };
@@ -194,8 +194,8 @@ mod tests {
             ]
             commands.snapshot.command = ["echo", "{id} {first-id} {members} {size}"]"#;
         let description = Arc::into_inner(described(text)).expect("one owner");
-        let (mut system, layout) = (Described::new("a", description), layout(3));
-        system.set_option("size", "2");
+        let system = Described::new("a", "", description, &[("size".into(), "2".into())].into());
+        let layout = layout(3);
         let send = || system.administer(AdminCommand::Snapshot, 2, &layout);
         let headers = || Vec::from_iter(system.plan.headers(&layout.nodes[1]).into_values());
         assert!(send().await.is_err_and(|error| error.ends_with("`{id}`, which no step has kept yet")));

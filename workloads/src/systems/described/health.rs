@@ -12,8 +12,8 @@ use super::clients::http::{check_ready, why_no_leader};
 use super::clients::inferred_leader::Accepting;
 use super::clients::prober::{Prober, http_at};
 use super::clients::sampler::{Latest, Replicas, StatusSampler, most_telling};
-use super::plan::{BuiltIn, Leader, Plan, Readiness};
-use crate::systems::{Layout, NodeLayout, Status, etcd};
+use super::plan::{Leader, Plan, Readiness};
+use crate::systems::{Layout, NodeLayout, Status};
 
 pub(super) struct Health {
     plan: Arc<Plan>,
@@ -71,18 +71,7 @@ impl Health {
                 Readiness::Status if file.has_parts() => drop(self.replicas(&layout, None, number).await?),
                 Readiness::Status => sample = most_telling(&self.replicas(&layout, None, number).await?),
                 Readiness::AnyPort if TcpStream::connect(node.peer).await.is_ok() => {}
-                Readiness::BuiltIn(BuiltIn::Etcd) => status = etcd::status(node).await?,
-                Readiness::BuiltIn(other) => {
-                    let request = if *other == BuiltIn::Nats { "the stream's information" } else { "`srvr`" };
-                    let silent = || {
-                        format!(
-                            "{} does not answer the request for {request} (hint: `[status]` with `role` replaces it)",
-                            node.client
-                        )
-                    };
-                    status =
-                        other.system().status(node, std::time::Duration::MAX).await.ok_or_else(silent)?;
-                }
+                Readiness::BuiltIn(built_in) => status = built_in.status(node).await?,
                 Readiness::Http | Readiness::Tcp if self.accepting.was_heard(number) => {}
                 Readiness::Http => check_ready(&mut http, &self.plan, node).await?,
                 Readiness::Tcp | Readiness::AnyPort => {

@@ -12,11 +12,12 @@
 //! | `groups` | the kinds and groups of a running cluster: members, leaders, keys, and when each must serve |
 //! | `own` | the workloads that the file defines: their operations and their rules |
 //! | `admin` | the steps around the start, and commands such as `snapshot` |
+//! | `operator` | what happens to a running cluster: steps after a restart, and faults |
+//! | `profile` | its properties, as plain data |
 //! | `system` | these capabilities behind the trait `System` |
-//! | `operator` | those for which the trait has no method: steps after a restart, and faults |
 //! | `kits` | the client processes that `rafture init --client` writes |
 //! | `shipped` | the descriptions that come with rafture |
-//! | [`trial`] | each part by itself, for `rafture doctor` |
+//! | [`smoke_test`] | each part by itself, for `rafture doctor` |
 
 mod admin;
 mod clients;
@@ -27,19 +28,20 @@ pub mod kits;
 pub mod operator;
 pub mod own;
 mod plan;
+mod profile;
 mod secrets;
 mod shipped;
+pub mod smoke_test;
 mod system;
-pub mod trial;
 
 use std::path::Path;
 
+use super::Options;
 use super::package::{self, Package, Recipe};
 use plan::Plan;
 pub use secrets::Secrets;
 pub use shipped::{SHIPPED, Shipped};
-use system::Described;
-pub use system::Description;
+pub use system::Described;
 
 /// A description with comments, as `rafture init` writes it.
 pub const EXAMPLE: &str = include_str!("example.toml");
@@ -51,14 +53,14 @@ pub fn is_description(system: &str) -> bool {
     is_toml && !system.starts_with("maelstrom:") || Shipped::named(system).is_some()
 }
 
-/// Reads a description.
+/// Reads a description, and sets these options. It does not check them.
 ///
 /// # Errors
 /// What is wrong with the file, and where.
-pub(super) fn read(name: &str) -> Result<Described, String> {
+pub(super) fn read(name: &str, options: &Options) -> Result<Described, String> {
     let ((file, _), package) = (package::split(name), Package::named(name)?);
     if let Some(shipped) = Shipped::named(file) {
-        return Ok(shipped.described_as(name, package));
+        return Ok(shipped.described_as(name, package, options));
     }
     if std::fs::metadata(file).is_ok_and(|about| about.len() > FILE_BYTES_MAX) {
         let hint = "hint: a step of `before-node` can copy a large file";
@@ -67,12 +69,14 @@ pub(super) fn read(name: &str) -> Result<Described, String> {
             FILE_BYTES_MAX >> 20
         ));
     }
-    let text = std::fs::read_to_string(file).map_err(|error| {
+    let bytes = std::fs::read(file).map_err(|error| {
         format!("cannot read `{file}`: {error} (hint: `rafture init {file}` writes an example)")
     })?;
+    let text = rafture_types::text::decode_with_comments(&bytes)
+        .map_err(|error| format!("cannot read `{file}`: {error}"))?;
     let folder = Path::new(file).parent().map(Path::to_owned).unwrap_or_default();
     let plan = Plan::parse_with(&text, &folder, package).map_err(|error| format!("{file}:{error}"))?;
-    Ok(Described::new(name, plan))
+    Ok(Described::new(name, "a program that a file describes", plan, options))
 }
 
 /// Parsed TOML takes many times as much memory.
@@ -80,7 +84,7 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The `[package]` of a description, or else the first one of a kind that has no version of its own.
 pub(super) fn recipe(file: &str) -> Result<Option<Recipe>, String> {
-    let file = &read(file)?.plan.file;
+    let file = &read(file, &Options::new())?.plan.file;
     let mut of_kinds =
         file.kinds.0.iter().filter(|(_, kind)| kind.version.is_none()).flat_map(|(_, kind)| &kind.package);
     Ok(file.package.as_ref().or(of_kinds.next()).cloned())
@@ -88,17 +92,7 @@ pub(super) fn recipe(file: &str) -> Result<Option<Recipe>, String> {
 
 /// The packages of the kinds of `NAME@VERSION`.
 pub(super) fn packages(system: &str) -> Result<Vec<Package>, String> {
-    Ok(read(system)?.plan.packages.clone())
-}
-
-impl dyn super::System + '_ {
-    /// A line for each key of its description that has no effect. This is about a file and no capability of a system, so it is no method
-    /// of the trait.
-    pub fn warnings(&self) -> Vec<String> {
-        let name = self.name();
-        let Some(plan) = system::plan_of(self) else { return Vec::new() };
-        plan.warnings.iter().map(|warning| format!("{name}:{warning}")).collect()
-    }
+    Ok(read(system, &Options::new())?.plan.packages.clone())
 }
 
 #[cfg(test)]
@@ -135,19 +129,12 @@ mod tests {
             rafture: "rafture".into(),
             election_timeout: (Duration::from_millis(150), Duration::from_millis(300)),
             heartbeat: Duration::from_millis(50),
-            pre_vote: None,
             seed,
-            defect: None,
             workload: "register".into(),
             traced: true,
-            changes_members: false,
-            joins: false,
-            restarts: None,
-            is_emulated: false,
             varies: true,
             has_correct_clocks: true,
-            audits_disks: false,
-            has_late_messages: false,
+            ..Settings::default()
         }
     }
 }

@@ -1,24 +1,19 @@
-//! What a description does to a running cluster beyond the trait `System`: the steps after a restart, and its own faults.
+//! What a description does to a running cluster: the steps after a restart, and its own faults.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use rafture_checker::samples::{Promise, Promises};
 use tokio::time::{sleep, timeout};
 
 use super::admin::Admin;
 pub use super::file::Affects;
-use super::file::expression::shown;
 pub use super::file::facts::{LogFacts, NodeFact};
 use super::file::probe::Probe;
 use super::file::values::Time;
 use super::groups::Subject;
-use super::plan::{Clients, Plan, logs};
-use super::system::plan_of;
-use crate::systems::guarantees::Guarantees;
+use super::plan::Plan;
 use crate::systems::{AdminCommand, Layout, System};
 
 /// How often it looks for restarts, and repeats a step that fails.
@@ -47,123 +42,6 @@ pub enum FaultStep {
     Undo,
 }
 
-/// The faults in the description of a system. Other systems have none.
-pub fn faults(system: &dyn System) -> Vec<DescribedFault> {
-    let Some(plan) = plan_of(system) else { return Vec::new() };
-    let all = plan.file.faults.iter().map(|(name, fault)| DescribedFault {
-        name: name.clone(),
-        target: fault.target.clone(),
-        affects: fault.affects,
-        apply: fault.apply.to_string(),
-        proof: fault.proof.as_ref().map(Probe::to_string),
-        undo: fault.undo.as_ref().map(Probe::to_string),
-    });
-    all.collect()
-}
-
-/// `None` if the system is no description.
-pub(crate) fn guarantees(system: &dyn System) -> Option<Guarantees> {
-    let file = &plan_of(system)?.file;
-    let options = file.options.iter().flat_map(|(name, option)| {
-        option.gives_up.iter().map(move |(value, what)| (format!("{name}={value}"), *what))
-    });
-    Some(Guarantees {
-        options: options.collect(),
-        cluster_sizes: match &file.cluster_sizes[..] {
-            [] => file.sizes.iter().map(|(size, _)| *size).collect(),
-            sizes => sizes.to_vec(),
-        },
-        ..Guarantees::default()
-    })
-}
-
-/// Each kind of line in the logs of this folder that a correct node never writes, with the lines after it.
-pub fn fatal_lines(system: &dyn System, folder: &Path) -> Vec<Vec<String>> {
-    match plan_of(system) {
-        Some(plan) => logs::matches(&plan.file.fatal, folder),
-        None => Vec::from_iter(system.fatal_line(folder).map(|line| vec![line])),
-    }
-}
-
-/// The lines in the logs of a system that prove situations.
-pub fn log_facts(system: &dyn System) -> LogFacts {
-    plan_of(system).map_or_else(|| LogFacts::built_in(system.name()), |plan| plan.file.facts.clone())
-}
-
-/// The lists of `[settings]` in the description of a system. `--option` can fix each to one of its values.
-pub(crate) fn settings(system: &dyn System) -> Vec<(String, Vec<String>)> {
-    let Some(plan) = plan_of(system) else { return Vec::new() };
-    plan.file
-        .settings
-        .lists()
-        .map(|(_, name, values)| (name.into(), values.iter().map(shown).collect()))
-        .collect()
-}
-
-/// Whether one request of a description would have to serve both a counter and a set.
-pub fn has_ambiguous_add(system: &dyn System) -> bool {
-    plan_of(system)
-        .is_some_and(|plan| matches!(&plan.clients, Clients::Http(requests) if requests.contains_key("add")))
-}
-
-/// The promises that the description of a system turns on by name, for the system or for a table of groups.
-pub fn asked_promises(system: &dyn System) -> Vec<Promise> {
-    let Some(plan) = plan_of(system) else { return Vec::new() };
-    let of_groups = plan.file.groups.0.iter().filter_map(|(_, table)| table.promises.as_ref());
-    of_groups.chain([&plan.file.promises]).flat_map(Promises::asked).collect()
-}
-
-/// Whether a description has a kind or a table of groups with this name, and no client goes to its nodes.
-pub fn lacks_clients(system: &dyn System, scope: &str) -> bool {
-    let Some(plan) = plan_of(system) else { return false };
-    let (file, name) = (&plan.file, scope.split('/').next().unwrap_or(scope));
-    let of_table = file
-        .groups
-        .0
-        .iter()
-        .position(|(table, _)| table == name)
-        .map(|table| file.setup(file.kind_of_table(table)));
-    of_table.or(file.setups().find(|setup| setup.name == name)).is_some_and(|setup| !setup.has_clients)
-}
-
-/// The patterns of `logs` in the description of a system.
-pub fn log_files(system: &dyn System) -> Vec<String> {
-    plan_of(system).map(|plan| plan.file.logs.clone()).unwrap_or_default()
-}
-
-/// Why a dead thread with one of these texts is no violation, if the description says so.
-pub fn harmless(system: &dyn System, texts: &[&str]) -> Option<String> {
-    let all = &plan_of(system)?.file.harmless;
-    all.iter().find(|one| texts.iter().any(|text| one.pattern.0.is_match(text))).map(|one| one.reason.clone())
-}
-
-/// How the shared client process of a system has failed, or an expression of an own workload, or which response was too large.
-pub fn client_failure(system: &dyn System) -> Option<String> {
-    let plan = plan_of(system)?;
-    plan.processes
-        .failure()
-        .or_else(|| plan.mistake.get().cloned())
-        .or_else(|| plan.limits().exceeded().cloned())
-}
-
-/// Waits for such a failure.
-pub async fn await_client_failure(system: &dyn System) -> String {
-    if plan_of(system).is_none() {
-        return std::future::pending().await;
-    }
-    loop {
-        match client_failure(system) {
-            Some(failure) => return failure,
-            None => sleep(INTERVAL).await,
-        }
-    }
-}
-
-/// Whether a run makes certificates for a system. They are files on this machine.
-pub fn has_certificates(system: &dyn System) -> bool {
-    plan_of(system).is_some_and(|plan| plan.file.tls.is_some())
-}
-
 /// The operator of one described cluster.
 pub struct Operator {
     plan: Arc<Plan>,
@@ -184,7 +62,7 @@ impl Operator {
         life: impl Fn(usize) -> Option<u64> + Send + Sync + 'static,
     ) -> Option<Arc<Operator>> {
         let done = (0..layout.nodes.len()).filter_map(|node| Some((node, (life(node)?, None))));
-        let (plan, steps) = (plan_of(&**system)?, Mutex::new(done.collect()));
+        let (plan, steps) = (Arc::clone(&system.described()?.plan), Mutex::new(done.collect()));
         let (system, layout) = (Arc::clone(system), Arc::clone(layout));
         Some(Arc::new(Operator { plan, system, layout, life: Box::new(life), steps }))
     }
@@ -263,7 +141,7 @@ impl Operator {
     async fn take_steps(&self, node: usize, life: u64) {
         let note = |got| self.steps.lock().expect("no panic with the lock").insert(node, (life, got));
         for step in self.steps_of(node).iter().filter(|step| self.plan.is_due(step, node, &self.layout)) {
-            while let Err(error) = self.send(step, node, None, self.system.start_timeout()).await {
+            while let Err(error) = self.send(step, node, None, self.system.profile().start_timeout).await {
                 note(Some(error));
                 sleep(INTERVAL).await;
             }

@@ -4,12 +4,11 @@ use std::path::Path;
 
 use super::plan::{Clients, Plan};
 use super::system::Described;
-use crate::systems::System;
 use crate::systems::package::Package;
+use crate::systems::{Options, System};
 
 /// A description that `--system` knows by its name.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Shipped {
     /// That name.
     pub name: &'static str,
@@ -27,27 +26,30 @@ const KIT: (&str, &str) = ("kit.py", include_str!("kits/client.py"));
 
 /// All of them.
 pub const SHIPPED: &[Shipped] = &[
-    Shipped {
-        name: "consul",
-        summary: "the key-value store of Consul, with consistent reads",
-        text: include_str!("shipped/consul.toml"),
-        script: None,
-        sources: &[],
-    },
-    Shipped {
-        name: "nomad",
-        summary: "the variables of Nomad's servers",
-        text: include_str!("shipped/nomad.toml"),
-        script: None,
-        sources: &[],
-    },
-    Shipped {
-        name: "dqlite",
-        summary: "SQLite with Raft, through the key-value store `dqlite-demo`",
-        text: include_str!("shipped/dqlite.toml"),
-        script: None,
-        sources: &[],
-    },
+    alone("redis", "Redis or Valkey with Sentinel", include_str!("shipped/redis.toml")),
+    alone("nats", "NATS JetStream, a replicated stream of messages", include_str!("shipped/nats.toml")),
+    alone(
+        "zookeeper",
+        "Apache ZooKeeper, a replicated tree of values",
+        include_str!("shipped/zookeeper.toml"),
+    ),
+    alone("postgres", "PostgreSQL, a primary with hot standbys", include_str!("shipped/postgres.toml")),
+    alone(
+        "galera",
+        "MariaDB with Galera, where every node accepts writes",
+        include_str!("shipped/galera.toml"),
+    ),
+    alone(
+        "consul",
+        "the key-value store of Consul, with consistent reads",
+        include_str!("shipped/consul.toml"),
+    ),
+    alone("nomad", "the variables of Nomad's servers", include_str!("shipped/nomad.toml")),
+    alone(
+        "dqlite",
+        "SQLite with Raft, through the key-value store `dqlite-demo`",
+        include_str!("shipped/dqlite.toml"),
+    ),
     Shipped {
         name: "ovsdb",
         summary: "the clustered database of Open vSwitch, with reads through its log",
@@ -62,13 +64,11 @@ pub const SHIPPED: &[Shipped] = &[
         script: Some(("mongodb_client.py", include_str!("shipped/mongodb_client.py"))),
         sources: &[],
     },
-    Shipped {
-        name: "vault",
-        summary: "the key-value secrets of Vault with integrated storage, over TLS",
-        text: include_str!("shipped/vault.toml"),
-        script: None,
-        sources: &[],
-    },
+    alone(
+        "vault",
+        "the key-value secrets of Vault with integrated storage, over TLS",
+        include_str!("shipped/vault.toml"),
+    ),
     Shipped {
         name: "kafka",
         summary: "a topic of Apache Kafka with KRaft, `acks=all` and an idempotent producer",
@@ -119,6 +119,11 @@ pub const SHIPPED: &[Shipped] = &[
     },
 ];
 
+/// A description that needs no other file.
+const fn alone(name: &'static str, summary: &'static str, text: &'static str) -> Shipped {
+    Shipped { name, summary, text, script: None, sources: &[] }
+}
+
 impl Shipped {
     /// The one with this name.
     pub fn named(name: &str) -> Option<&'static Shipped> {
@@ -136,11 +141,11 @@ impl Shipped {
     }
 
     pub(super) fn described(&self) -> Described {
-        self.described_as(self.name, None)
+        self.described_as(self.name, None, &Options::new())
     }
 
     /// The same with the programs of a package, whose version is in `name`.
-    pub(super) fn described_as(&self, name: &str, package: Option<Package>) -> Described {
+    pub(super) fn described_as(&self, name: &str, package: Option<Package>, options: &Options) -> Described {
         // No file is below a device, so no word is taken for a file of the working directory.
         let mut plan =
             Plan::parse_with(self.text, Path::new("/dev/null"), package).expect("a test reads each");
@@ -163,9 +168,7 @@ impl Shipped {
             word.insert_str(0, "{cluster-folder}/");
         }
         plan.sources = self.sources;
-        let mut described = Described::new(name, plan);
-        described.summary = self.summary;
-        described
+        Described::new(name, self.summary, plan, options)
     }
 }
 
@@ -179,7 +182,8 @@ mod tests {
             let Described { plan, .. } = shipped.described();
             assert!(plan.reports_leader() && plan.file.install.is_some(), "{}", shipped.name);
             let has_commands = !plan.file.commands.described().is_empty() || !plan.file.faults.is_empty();
-            assert!(has_commands || shipped.name.starts_with("kafka"), "{}", shipped.name);
+            let needs_none = shipped.name.starts_with("kafka") || plan.file.built_in_status;
+            assert!(has_commands || needs_none, "{}", shipped.name);
             assert!(
                 shipped.text.lines().count() <= if plan.file.has_parts() { 70 } else { 80 },
                 "{}",

@@ -1,56 +1,39 @@
-//! A description as a [`System`]. Its methods read the plan, or pass the call on to one capability.
+//! A description as a [`System`]. Its methods read the plan, or pass the call on to one capability. `profile` has its properties.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use rafture_checker::samples::Promises;
 use rafture_checker::trace::Role;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::admin::{Admin, Steps};
 use super::clients::exec::ExecProtocol;
-use super::file::expression::shown;
 use super::file::probe::Transport;
 use super::file::status::GROUPS_MAX;
 use super::file::values::Time;
 use super::health::Health;
-use super::plan::{Clients, Plan, logs};
-use super::{clients, groups};
+use super::plan::{Plan, logs};
+use super::{clients, groups, profile};
 use crate::operation::Operation;
-use crate::systems::timing::{Timing, TimingConfig, TimingLimits};
+use crate::systems::timing::{Timing, TimingConfig};
 use crate::systems::{
-    AdminCommand, Boxed, Client, Launch, Layout, Leadership, NodeLayout, Route, START_TIMEOUT, Sampler,
-    Settings, Status, System, SystemOption,
+    AdminCommand, Boxed, Client, Launch, Layout, NodeLayout, Options, Profile, Route, STATUS_TIMEOUT,
+    Sampler, Settings, Status, System, leader, nats,
 };
 
 /// How often a node is asked whether the next one can start.
 const START_INTERVAL: Duration = Duration::from_millis(50);
 
-/// What a description says. Only this crate can read it.
-pub struct Description(pub(super) Arc<Plan>, pub(super) Arc<Health>);
-
-/// The plan of a system, if it is a description.
-pub(super) fn plan_of(system: &dyn System) -> Option<Arc<Plan>> {
-    system.as_description().map(|description| description.0)
-}
-
-/// The trait wants texts that live for ever. Each is kept once, however often its file is read.
-pub(super) fn leaked(text: &str) -> &'static str {
-    static KEPT: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
-    let mut kept = KEPT.lock().expect("no panic with the lock");
-    let text = kept.get(text).copied().unwrap_or_else(|| text.to_owned().leak());
-    kept.insert(text);
-    text
-}
+/// How often [`Described::await_client_failure`] looks.
+const FAILURE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A described program, and what is known about its cluster.
-pub(crate) struct Described {
-    name: String,
-    pub(super) summary: &'static str,
+pub struct Described {
+    profile: Profile,
     pub(super) plan: Arc<Plan>,
     pub(super) health: Arc<Health>,
     initial_members: AtomicUsize,
@@ -62,17 +45,96 @@ pub(crate) struct Described {
 }
 
 impl Described {
-    pub(super) fn new(name: &str, plan: Plan) -> Described {
+    pub(super) fn new(name: &str, summary: &'static str, plan: Plan, options: &Options) -> Described {
+        options.iter().for_each(|(option, value)| plan.set_option(option, value));
         let plan = Arc::new(plan);
         Described {
-            name: name.into(),
-            summary: "a program that a file describes",
+            profile: profile::of(name, summary, &plan),
             health: Arc::new(Health::new(&plan)),
             plan,
             initial_members: AtomicUsize::new(usize::MAX),
             steps: tokio::sync::Mutex::default(),
             waiting: Mutex::default(),
             is_set_up: false.into(),
+        }
+    }
+
+    /// The first line that `version` prints.
+    pub fn version(&self) -> Option<String> {
+        let (program, arguments) = self.plan.file.version.split_first()?;
+        let output = Command::new(program).args(arguments).stdin(Stdio::null()).output().ok()?;
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        text.lines().find(|line| output.status.success() && !line.is_empty()).map(str::to_owned)
+    }
+
+    /// Why the nodes of a cluster of this size would not work together, with a hint.
+    pub fn missing_connection(&self, nodes: usize) -> Option<String> {
+        let Some(mut sizes) =
+            Some(self.plan.file.sizes.iter().map(|(size, _)| *size)).filter(|all| all.len() > 0)
+        else {
+            let hint = "--nodes 1, or tell them with `{others}` or `{members}`";
+            return (nodes > 1 && !self.plan.connects_nodes()).then(|| {
+                format!("the {nodes} nodes of `{}` do not know each other (hint: {hint})", self.profile.name)
+            });
+        };
+        let all = Vec::from_iter(sizes.clone().map(|size| size.to_string())).join(" or ");
+        sizes.all(|size| size != nodes).then(|| {
+            format!("the kinds of `{}` have {all} nodes, and not {nodes} (hint: leave out --nodes, or change a `count`)", self.profile.name)
+        })
+    }
+
+    /// Whether clients have seen that this node carries out writes. It decides among nodes that may all lead.
+    pub fn accepts_writes(&self, node: usize) -> bool {
+        self.health.accepting.accepts(node) == Some(true)
+    }
+
+    /// Does what a new cluster needs before its first node starts, such as a key that all nodes share.
+    ///
+    /// # Errors
+    /// What a step has got.
+    pub async fn before_start(&self, layout: &Layout) -> Result<(), String> {
+        self.admin(layout).before_start(&mut *self.steps.lock().await).await?;
+        self.is_set_up.store(true, Relaxed);
+        Ok(())
+    }
+
+    /// Each kind of line in the logs of this folder that a correct node never writes, with the lines after it.
+    pub fn fatal_lines(&self, folder: &Path) -> Vec<Vec<String>> {
+        let Plan { file, .. } = &*self.plan;
+        let known = file.built_in().and_then(|one| one.fatal_line(&self.plan.options_by_name(), folder));
+        logs::matches(&file.fatal, folder).into_iter().chain(known.map(|line| vec![line])).collect()
+    }
+
+    /// Why a dead thread with one of these texts is no violation, if the description says so.
+    pub fn harmless(&self, texts: &[&str]) -> Option<String> {
+        let mut all = self.plan.file.harmless.iter();
+        all.find(|one| texts.iter().any(|text| one.pattern.0.is_match(text))).map(|one| one.reason.clone())
+    }
+
+    /// Whether it has a kind or a table of groups with this name, and no client goes to its nodes.
+    pub fn lacks_clients(&self, scope: &str) -> bool {
+        let (file, name) = (&self.plan.file, scope.split('/').next().unwrap_or(scope));
+        let table = file.groups.0.iter().position(|(table, _)| table == name);
+        let of_table = table.map(|table| file.setup(file.kind_of_table(table)));
+        of_table.or(file.setups().find(|setup| setup.name == name)).is_some_and(|setup| !setup.has_clients)
+    }
+
+    /// How its shared client process has failed, or an expression of an own workload, or which response was too large.
+    pub fn client_failure(&self) -> Option<String> {
+        let plan = &self.plan;
+        plan.processes
+            .failure()
+            .or_else(|| plan.mistake.get().cloned())
+            .or_else(|| plan.limits().exceeded().cloned())
+    }
+
+    /// Waits for such a failure.
+    pub async fn await_client_failure(&self) -> String {
+        loop {
+            match self.client_failure() {
+                Some(failure) => return failure,
+                None => sleep(FAILURE_INTERVAL).await,
+            }
         }
     }
 
@@ -140,16 +202,12 @@ impl Described {
 }
 
 impl System for Described {
-    fn name(&self) -> &str {
-        &self.name
+    fn profile(&self) -> &Profile {
+        &self.profile
     }
 
-    fn summary(&self) -> &'static str {
-        self.summary
-    }
-
-    fn as_description(&self) -> Option<Description> {
-        Some(Description(Arc::clone(&self.plan), Arc::clone(&self.health)))
+    fn described(&self) -> Option<&Described> {
+        Some(self)
     }
 
     fn launch(&self, node: usize, layout: &Layout, settings: &Settings) -> Launch {
@@ -162,10 +220,6 @@ impl System for Described {
         Box::pin(async move { Some(timeout(limit, self.health.ask(node)).await.ok()?.ok()?.0) })
     }
 
-    fn accepts_writes(&self, node: usize) -> bool {
-        self.health.accepting.accepts(node) == Some(true)
-    }
-
     fn client(&self, layout: Arc<Layout>, route: Route) -> Box<dyn Client> {
         clients::new(&self.plan, layout, route, &self.health.accepting, None)
     }
@@ -176,45 +230,6 @@ impl System for Described {
 
     fn complaint<'a>(&'a self, node: &'a NodeLayout) -> Boxed<'a, Option<String>> {
         Box::pin(async move { self.health.ask(node).await.map_or_else(Some, |(_, why)| why) })
-    }
-
-    fn missing_connection(&self, nodes: usize) -> Option<String> {
-        let Some(mut sizes) =
-            Some(self.plan.file.sizes.iter().map(|(size, _)| *size)).filter(|all| all.len() > 0)
-        else {
-            let hint = "--nodes 1, or tell them with `{others}` or `{members}`";
-            return (nodes > 1 && !self.plan.connects_nodes()).then(|| {
-                format!("the {nodes} nodes of `{}` do not know each other (hint: {hint})", self.name)
-            });
-        };
-        let all = Vec::from_iter(sizes.clone().map(|size| size.to_string())).join(" or ");
-        sizes.all(|size| size != nodes).then(|| {
-            format!("the kinds of `{}` have {all} nodes, and not {nodes} (hint: leave out --nodes, or change a `count`)", self.name)
-        })
-    }
-
-    fn takes_program(&self) -> bool {
-        true
-    }
-
-    fn client_command(&self) -> &[String] {
-        self.plan.client_command()
-    }
-
-    fn needs_few_clients(&self) -> bool {
-        // After an outage, the handshakes of hundreds of new clients would all time out, again and again.
-        let has_tls = self.plan.file.tls.iter().flat_map(|tls| &tls.ports).any(|port| port == "client");
-        self.plan.file.few_clients
-            || has_tls
-            || matches!(self.plan.clients, Clients::Exec { .. } | Clients::Sql(_))
-    }
-
-    fn leadership(&self) -> Leadership {
-        if self.plan.reports_leader() { Leadership::Reported } else { Leadership::Inferred }
-    }
-
-    fn forgets_when_killed(&self) -> bool {
-        self.plan.file.node.keeps_data == Some(false)
     }
 
     fn missing_requirement(&self) -> Option<String> {
@@ -243,14 +258,6 @@ impl System for Described {
         })
     }
 
-    fn before_start<'a>(&'a self, layout: &'a Layout) -> Boxed<'a, Result<(), String>> {
-        Box::pin(async move {
-            self.admin(layout).before_start(&mut *self.steps.lock().await).await?;
-            self.is_set_up.store(true, Relaxed);
-            Ok(())
-        })
-    }
-
     fn wait_for_node<'a>(&'a self, layout: &'a Layout, node: usize) -> Boxed<'a, ()> {
         Box::pin(async move {
             let (file, size) = (&self.plan.file, layout.nodes.len());
@@ -263,58 +270,8 @@ impl System for Described {
         })
     }
 
-    fn start_timeout(&self) -> Duration {
-        self.plan.file.start.timeout.map_or(START_TIMEOUT, |Time(limit)| limit)
-    }
-
     fn prepare<'a>(&'a self, layout: &'a Layout) -> Boxed<'a, Result<(), String>> {
         Box::pin(self.finish_start(layout, usize::MAX))
-    }
-
-    fn usual_run(&self) -> &'static str {
-        leaked(&self.plan.file.flags)
-    }
-
-    fn options(&self) -> &'static [SystemOption] {
-        static KEPT: Mutex<BTreeMap<String, &[SystemOption]>> = Mutex::new(BTreeMap::new());
-        let (mut kept, options) = (KEPT.lock().expect("no panic with the lock"), &self.plan.file.options);
-        let all = options.iter().map(|(name, option)| SystemOption {
-            name: leaked(name),
-            values: Vec::from_iter(option.values.iter().map(|value| leaked(&shown(value)))).leak(),
-            summary: leaked(&option.summary),
-        });
-        kept.entry(format!("{options:?}")).or_insert_with(|| Vec::from_iter(all).leak())
-    }
-
-    fn set_option(&mut self, name: &str, value: &str) {
-        self.plan.set_option(name, value);
-    }
-
-    fn version(&self) -> Option<String> {
-        let (program, arguments) = self.plan.file.version.split_first()?;
-        let output = Command::new(program).args(arguments).stdin(Stdio::null()).output().ok()?;
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        text.lines().find(|line| output.status.success() && !line.is_empty()).map(str::to_owned)
-    }
-
-    fn supports_proxies(&self) -> bool {
-        self.plan.file.node.proxies
-    }
-
-    fn avoided_faults(&self) -> &[String] {
-        &self.plan.file.avoid_faults
-    }
-
-    fn has_strict_disk(&self) -> bool {
-        self.plan.file.node.strict_disk
-    }
-
-    fn fatal_line(&self, folder: &Path) -> Option<String> {
-        logs::matches(&self.plan.file.fatal, folder).into_iter().flatten().next()
-    }
-
-    fn admin_commands(&self) -> &'static [AdminCommand] {
-        self.plan.file.commands.described()
     }
 
     fn administer<'a>(
@@ -324,24 +281,26 @@ impl System for Described {
         layout: &'a Layout,
     ) -> Boxed<'a, Result<String, String>> {
         Box::pin(async move {
-            let probe = self.plan.file.commands.get(command).ok_or("the description has no such command")?;
-            self.admin(layout).send(probe, node).await
+            if let Some(probe) = self.plan.file.commands.get(command) {
+                return self.admin(layout).send(probe, node).await;
+            }
+            if !self.profile.admin_commands.contains(&command) {
+                return Err("the description has no such command".into());
+            }
+            // The transfer of NATS is the only command that a built-in client has.
+            let (asked, _) = leader(self, layout, STATUS_TIMEOUT).await.ok_or("no node leads")?;
+            nats::transfer::transfer(&layout.nodes[asked], &layout.nodes[node].name).await
         })
-    }
-
-    fn adds_running_nodes(&self) -> bool {
-        self.plan.file.commands.add_needs_running_node
     }
 
     fn sampler(&self, layout: Arc<Layout>, node: usize) -> Option<Box<dyn Sampler>> {
         let file = &self.plan.file;
+        if let Some(built_in) = file.status_client() {
+            return built_in.sampler(&layout.nodes[node]);
+        }
         let table = file.tables_of(file.setup_at(node, layout.nodes.len()).number).last();
         file.status_of(table)?;
         Some(Box::new(self.health.sampler(&layout, table, node)))
-    }
-
-    fn promises(&self) -> Promises {
-        self.plan.promises(None)
     }
 
     fn election_timeout(&self, asked: Duration) -> Option<Duration> {
@@ -354,24 +313,13 @@ impl System for Described {
     }
 
     fn timing_config(&self, timing: &Timing) -> Result<TimingConfig, String> {
-        let missing =
-            || format!("`{}` has no `[timing]`, which says how to set its election timeout", self.name);
-        self.plan.file.timing.as_ref().ok_or_else(missing)?.config(&self.name, timing)
-    }
-
-    fn default_timing(&self) -> Option<Timing> {
-        self.plan.file.timing.as_ref()?.default()
-    }
-
-    fn timing_limits(&self) -> Option<TimingLimits> {
-        Some(self.plan.file.timing.as_ref()?.limits())
+        let missing = || {
+            format!("`{}` has no `[timing]`, which says how to set its election timeout", self.profile.name)
+        };
+        self.plan.file.timing.as_ref().ok_or_else(missing)?.config(&self.profile.name, timing)
     }
 
     fn local_reader(&self, layout: Arc<Layout>, node: usize) -> Option<Box<dyn Client>> {
         clients::local_reader(&self.plan, layout, node)
-    }
-
-    fn writes_traces(&self) -> bool {
-        self.plan.passes_on("{trace-file}")
     }
 }

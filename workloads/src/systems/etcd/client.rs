@@ -61,7 +61,7 @@ impl Client for EtcdClient {
         operation: &'a Operation,
         deadline: Instant,
     ) -> Boxed<'a, (Completion, usize)> {
-        match Method::named(operation.f) {
+        match Method::named(&operation.f) {
             Some(Method::WatchStream) => Box::pin(self.watch(&operation.value, deadline)),
             Some(Method::Hashes) => {
                 Box::pin(

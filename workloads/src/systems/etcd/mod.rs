@@ -1,4 +1,7 @@
 //! `etcd`: the key-value store in which Kubernetes keeps its state, over its v3 interface (gRPC).
+//!
+//! It is written in Rust, because a description would be worse: `tune` reads its elections from its log, `bench` needs its own connection,
+//! a change of members must find a member by its address, and a version chooses between two packages.
 
 mod api;
 mod client;
@@ -9,7 +12,7 @@ mod hashes;
 mod messages;
 mod options;
 mod protocol;
-mod sampler;
+pub(super) mod sampler;
 mod watch_stream;
 
 use std::path::PathBuf;
@@ -17,15 +20,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rafture_checker::samples::Promises;
 use tokio::time::{sleep, timeout};
 
+use super::built_in::has;
+use super::described::operator::LogFacts;
 use super::elections::ElectionEvent;
+use super::guarantees::{GivesUp, Guarantees};
 use super::http_client::HttpClient;
+use super::package::Package;
 use super::timing::{Timing, TimingConfig};
 use super::{
-    AdminCommand, Boxed, Client, Launch, Layout, NodeLayout, Options, Route, STATUS_TIMEOUT, Sampler,
-    Settings, Status, System, SystemOption, leader_of, missing_program, statuses,
+    AdminCommand, Boxed, Client, Launch, Layout, Measurable, NodeLayout, Options, Profile, Route,
+    STATUS_TIMEOUT, Sampler, Settings, Status, System, leader_of, missing_program, statuses,
 };
 use crate::bench::BenchConnection;
 use crate::etcd_method::Method;
@@ -36,30 +42,46 @@ use messages::{
     MemberAddRequest, MemberListRequest, MemberRemoveRequest, MoveLeaderRequest, PutRequest, RangeRequest,
     Request, StatusRequest,
 };
-use options::{FSYNC, READ, SNAPSHOTS, WATCHES};
 use protocol::GrpcProtocol;
 
-#[derive(Default)]
+/// The lines of its log that prove situations.
+const LOG_FACTS: &str = r"installed-snapshot = '\] restored snapshot \[index'
+    started-from-snapshot = 'recovered (v2 )?store from snapshot|snapshot from WAL record.*snapshot-index.:[1-9]'
+    truncated-log = 'found conflict at index'
+    candidate = 'became candidate at term (?<term>\d+)'";
+
 pub(super) struct Etcd {
-    serializable: bool,
-    is_unsynced: bool,
-    has_frequent_snapshots: bool,
-    watches_future: bool,
-    /// The other options. Each is the flag of etcd with its name.
-    thresholds: Options,
+    profile: Profile,
+    /// Without one, nodes run the `etcd` in `PATH`.
+    package: Option<Package>,
+    options: Options,
 }
 
-pub(super) fn new() -> Etcd {
-    Etcd::default()
+pub(super) fn new(package: Option<Package>, options: &Options) -> Etcd {
+    let second = Duration::from_secs(1);
+    let given_up = [("read=serializable", GivesUp::Consistency), ("fsync=off", GivesUp::Durability)];
+    let profile = Profile {
+        options: options::all(),
+        program: Some(program(package.as_ref())),
+        takes_program: true,
+        // A member that loses its first request in an election repeats it only after five seconds, and does not serve clients before that.
+        restarts_silent_nodes_after: Some(second),
+        promises: sampler::promises(),
+        guarantees: Guarantees {
+            options: given_up.map(|(value, what)| (value.into(), what)).into(),
+            ..Guarantees::default()
+        },
+        log_facts: toml::from_str::<LogFacts>(LOG_FACTS).expect("a test reads them"),
+        admin_commands: vec![AdminCommand::Remove, AdminCommand::Add, AdminCommand::Transfer],
+        default_timing: Some(Timing { election_timeout: (second, 2 * second), heartbeat: second / 10 }),
+        ..Profile::new("etcd", "etcd 3.2 or later, a replicated key-value store")
+    };
+    Etcd { profile, package, options: options.clone() }
 }
 
 impl System for Etcd {
-    fn name(&self) -> &'static str {
-        "etcd"
-    }
-
-    fn summary(&self) -> &'static str {
-        "etcd 3.2 or later, a replicated key-value store"
+    fn profile(&self) -> &Profile {
+        &self.profile
     }
 
     fn launch(&self, node: usize, layout: &Layout, settings: &Settings) -> Launch {
@@ -84,8 +106,8 @@ impl System for Etcd {
         let mut arguments: Vec<String> =
             arguments.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value]).collect();
         arguments.extend(settings.pre_vote.map(|pre_vote| format!("--pre-vote={pre_vote}")));
-        arguments.extend(self.is_unsynced.then(|| "--unsafe-no-fsync".into()));
-        arguments.extend(self.has_frequent_snapshots.then(|| "--snapshot-count=50".into()));
+        arguments.extend(has(&self.options, "fsync", "off").then(|| "--unsafe-no-fsync".into()));
+        arguments.extend(has(&self.options, "snapshots", "frequent").then(|| "--snapshot-count=50".into()));
         // Otherwise it refuses changes for five seconds after any member was down.
         arguments.extend(settings.changes_members.then(|| "--strict-reconfig-check=false".into()));
         let environment = [
@@ -99,9 +121,9 @@ impl System for Etcd {
             ("ETCD_BCRYPT_COST", "4"),
         ];
         let environment = environment.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let setup = options::script(&self.thresholds);
+        let setup = options::script(&self.options);
         Launch {
-            program: "etcd".into(),
+            program: program(self.package.as_ref()),
             arguments,
             environment: environment.into(),
             setup,
@@ -118,28 +140,30 @@ impl System for Etcd {
     }
 
     fn client(&self, layout: Arc<Layout>, route: Route) -> Box<dyn Client> {
-        let count = layout.nodes.len();
-        let seeks_leader = matches!(route, Route::Leader(_));
-        let mut protocol = GrpcProtocol::new(Arc::clone(&layout), self.serializable, seeks_leader);
-        protocol.watches_future = self.watches_future;
-        Box::new(EtcdClient::new(super::client::new(protocol, count, route), layout))
+        client(layout, route, &self.options)
+    }
+
+    fn supports(&self, operation: &Operation) -> bool {
+        supports(operation)
+    }
+
+    fn missing_requirement(&self) -> Option<String> {
+        let Some(package) = &self.package else { return missing_program("etcd", "etcd-server") };
+        let missing = || format!("{} is not installed (hint: `rafture run` installs it)", package.title());
+        (!package.program().is_file()).then(missing)
+    }
+
+    fn local_reader(&self, layout: Arc<Layout>, node: usize) -> Option<Box<dyn Client>> {
+        Some(local_reader(layout, node))
     }
 
     fn sampler(&self, layout: Arc<Layout>, node: usize) -> Option<Box<dyn Sampler>> {
         Some(Box::new(sampler::EtcdSampler::new(layout.nodes[node].client)))
     }
 
-    fn promises(&self) -> Promises {
-        sampler::promises()
-    }
-
     /// It waits up to twice the timeout that is configured.
     fn election_timeout(&self, asked: Duration) -> Option<Duration> {
         Some(2 * asked)
-    }
-
-    fn local_reader(&self, layout: Arc<Layout>, node: usize) -> Option<Box<dyn Client>> {
-        Some(super::client::only_at(GrpcProtocol::new(layout, true, false), node))
     }
 
     /// A new member first asks the others, one after the other, whether it is new. It waits a second for each that listens but
@@ -150,43 +174,6 @@ impl System for Etcd {
                 sleep(Duration::from_millis(5)).await;
             }
         })
-    }
-
-    /// A member that loses its first request in an election repeats it only after five seconds, and does not serve clients before
-    /// that.
-    fn restarts_silent_nodes_after(&self) -> Option<Duration> {
-        Some(Duration::from_secs(1))
-    }
-
-    /// It has leases and watches.
-    fn supports(&self, operation: &Operation) -> bool {
-        (!operation.steps.is_empty() && !operation.is_repeatable) || Method::named(operation.f).is_some()
-    }
-
-    fn program(&self) -> Option<PathBuf> {
-        Some("etcd".into())
-    }
-
-    fn missing_requirement(&self) -> Option<String> {
-        missing_program("etcd", "etcd-server")
-    }
-
-    fn options(&self) -> &'static [SystemOption] {
-        options::ALL
-    }
-
-    fn set_option(&mut self, name: &str, value: &str) {
-        match name {
-            name if name == READ.name => self.serializable = value == "serializable",
-            name if name == FSYNC.name => self.is_unsynced = value == "off",
-            name if name == SNAPSHOTS.name => self.has_frequent_snapshots = value == "frequent",
-            name if name == WATCHES.name => self.watches_future = value == "future",
-            _ => drop(self.thresholds.insert(name.into(), value.into())),
-        }
-    }
-
-    fn admin_commands(&self) -> &'static [AdminCommand] {
-        &[AdminCommand::Remove, AdminCommand::Add, AdminCommand::Transfer]
     }
 
     fn administer<'a>(
@@ -230,13 +217,18 @@ impl System for Etcd {
         })
     }
 
-    fn default_timing(&self) -> Option<Timing> {
-        let second = Duration::from_secs(1);
-        Some(Timing { election_timeout: (second, 2 * second), heartbeat: second / 10 })
-    }
-
     fn timing_config(&self, timing: &Timing) -> Result<TimingConfig, String> {
         elections::timing_config(timing)
+    }
+
+    fn measurable(&self) -> Option<&dyn Measurable> {
+        Some(self)
+    }
+}
+
+impl Measurable for Etcd {
+    fn election_log(&self, node: &NodeLayout) -> PathBuf {
+        node.folder.join("stderr.log")
     }
 
     fn election_event(&self, line: &[u8]) -> Option<ElectionEvent> {
@@ -249,10 +241,35 @@ impl System for Etcd {
     ) -> Boxed<'a, Result<Arc<dyn BenchConnection>, String>> {
         Box::pin(async move {
             let channel = connect(node.client).await.map_err(|error| innermost(&error))?;
-            let connection = GrpcBenchConnection { channel, serializable: self.serializable };
+            let connection = GrpcBenchConnection { channel, serializable: is_serializable(&self.options) };
             Ok(Arc::new(connection) as Arc<dyn BenchConnection>)
         })
     }
+}
+
+fn program(package: Option<&Package>) -> PathBuf {
+    package.map_or_else(|| "etcd".into(), Package::program)
+}
+
+fn is_serializable(options: &Options) -> bool {
+    has(options, "read", "serializable")
+}
+
+pub(super) fn client(layout: Arc<Layout>, route: Route, options: &Options) -> Box<dyn Client> {
+    let count = layout.nodes.len();
+    let seeks_leader = matches!(route, Route::Leader(_));
+    let mut protocol = GrpcProtocol::new(Arc::clone(&layout), is_serializable(options), seeks_leader);
+    protocol.watches_future = has(options, "watches", "future");
+    Box::new(EtcdClient::new(super::client::new(protocol, count, route), layout))
+}
+
+pub(super) fn local_reader(layout: Arc<Layout>, node: usize) -> Box<dyn Client> {
+    super::client::only_at(GrpcProtocol::new(layout, true, false), node)
+}
+
+/// It has leases and watches.
+pub(super) fn supports(operation: &Operation) -> bool {
+    (!operation.steps.is_empty() && !operation.is_repeatable) || Method::named(&operation.f).is_some()
 }
 
 /// The status of a node, or why it gave none.

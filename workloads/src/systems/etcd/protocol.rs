@@ -157,7 +157,7 @@ impl GrpcProtocol {
 
     async fn carry_out(&mut self, connection: &mut Connection, operation: &Operation) -> Ended {
         let Connection { channel, watches, future_watches, .. } = connection;
-        if let Some(method) = Method::named(operation.f) {
+        if let Some(method) = Method::named(&operation.f) {
             // The term is not noted, so the client stays at a former leader. Then followers get writes, too.
             return api::carry_out(channel, method, &operation.value)
                 .await

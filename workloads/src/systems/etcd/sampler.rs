@@ -28,13 +28,13 @@ const STORE_INTERVAL: Duration = Duration::from_millis(400);
 const NOBODY: &str = "0";
 
 /// What etcd promises in every version and with every option.
-pub(super) fn promises() -> Promises {
+pub(in crate::systems) fn promises() -> Promises {
     // Not `Calm`: heartbeats wait for each sync of the log, so a busy disk of this machine is cause enough for an election.
     // Not `PreVote`: it is off in version 3.4. Not `Transfer`: a leader gives up after one election timeout.
     Promises::default().without(&[Promise::Calm]).with(&[Promise::CheckQuorum, Promise::AtomicStatus])
 }
 
-pub(super) struct EtcdSampler {
+pub(in crate::systems) struct EtcdSampler {
     address: SocketAddr,
     pages: HttpClient,
     store: Store,
@@ -74,7 +74,7 @@ struct RaftStatus {
 }
 
 impl EtcdSampler {
-    pub(super) fn new(address: SocketAddr) -> EtcdSampler {
+    pub(in crate::systems) fn new(address: SocketAddr) -> EtcdSampler {
         EtcdSampler { address, pages: HttpClient::new(address), store: Store::default() }
     }
 }

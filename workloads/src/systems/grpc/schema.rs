@@ -7,6 +7,7 @@ use bytes::Bytes;
 use prost::Message;
 use prost_reflect::prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorProto};
 use prost_reflect::{DescriptorPool, DynamicMessage, MethodDescriptor, SerializeOptions};
+use rafture_checker::sorting::SharedSort;
 
 use super::any;
 
@@ -117,8 +118,8 @@ impl Schema {
             }
             [] => {
                 fitting.extend(&self.methods);
-                fitting.sort_by_key(|(full, _)| {
-                    name.split(['.', '/']).filter(|part| !full.contains(part)).count()
+                fitting.order_by_number(|(full, _)| {
+                    name.split(['.', '/']).filter(|part| !full.contains(part)).count() as u64
                 });
                 "there is no method"
             }

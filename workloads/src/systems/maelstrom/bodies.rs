@@ -40,7 +40,7 @@ pub(in crate::systems) fn request(operation: &Operation) -> Option<Value> {
     if operation.is_repeatable {
         return None;
     }
-    let mut body = match (*f, &steps[..]) {
+    let mut body = match (&**f, &steps[..]) {
         (COMMIT, []) => {
             let offsets = value.as_object()?.iter().map(|(key, offset)| (log(key), offset.clone()));
             json!({ "type": COMMIT, "offsets": offsets.collect::<Value>() })
@@ -157,7 +157,7 @@ pub(super) fn interpret_success(
     answer: &Value,
 ) -> Result<Attempt, String> {
     let field = |name: &str| answer.get(name).cloned().ok_or_else(|| format!("there is no `{name}`"));
-    let results = match (operation.f, operation.steps.last().map(|step| (&step.key, step.access))) {
+    let results = match (&*operation.f, operation.steps.last().map(|step| (&step.key, step.access))) {
         ("echo", _) => vec![field("echo")?],
         // An id can be any value.
         ("generate", _) => return Ok(Attempt::Completed(operation.succeed(vec![field("id")?]))),
@@ -256,7 +256,7 @@ fn interpret_error(operation: &Operation, answer: &Value) -> Attempt {
             Attempt::Completed(Unexpected.into())
         }
         // An operation without steps, such as a commit, may still change something.
-        (_, []) if ![LIST, "echo"].contains(&operation.f) => {
+        (_, []) if ![LIST, "echo"].contains(&&*operation.f) => {
             ERRORS.find(|&listed| listed == code, &reason).unwrap_or_else(|| {
                 Attempt::Unknown(format!("{UNKNOWN_ERROR}{}", outcome::excerpt(&reason)).into())
             })

@@ -32,7 +32,7 @@ pub(in crate::systems) fn supports(types: Option<&[String]>, operation: &Operati
 pub(in crate::systems) fn request(operation: &Operation) -> Option<Value> {
     let Operation { f, key, value, steps, .. } = operation;
     let key = key.as_deref().map(number);
-    Some(match *f {
+    Some(match &**f {
         _ if is_generic(operation) => json!({ "type": f, "value": value }),
         _ if is_transaction(operation) => {
             let kind = if operation.is_repeatable { TXN_ONCE } else { "txn" };
@@ -105,12 +105,12 @@ pub(in crate::systems) fn interpret(operation: &Operation, request: &Value, answ
 
 /// Whether only its `f` and its `value` say what an operation does.
 fn is_generic(operation: &Operation) -> bool {
-    operation.steps.is_empty() && ![COMMIT, LIST, "echo"].contains(&operation.f)
+    operation.steps.is_empty() && ![COMMIT, LIST, "echo"].contains(&&*operation.f)
 }
 
 /// The `read` and the `write` of `long-fork` are transactions too.
 fn is_transaction(operation: &Operation) -> bool {
-    ["txn", "read", "write"].contains(&operation.f) && operation.value[0].is_array()
+    ["txn", "read", "write"].contains(&&*operation.f) && operation.value[0].is_array()
 }
 
 #[cfg(test)]

@@ -84,7 +84,6 @@ impl Inner {
 
 /// How many messages were sent.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct MessageCounts {
     /// All of them.
     pub all: u64,

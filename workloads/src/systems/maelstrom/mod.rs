@@ -28,7 +28,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 use self::adapter::Leading;
 use super::client::{self, Attempt, Protocol, Refusal};
-use super::{Boxed, Client, Launch, Layout, NodeLayout, Route, Settings, Status, System, missing_program};
+use super::{
+    Boxed, Client, Launch, Layout, Leadership, NodeLayout, Profile, Route, Settings, Status, System,
+    missing_program,
+};
 use crate::operation::{Completion, Operation};
 pub use message_log::{MessageCounts, count_messages};
 pub use options::{MaelstromOptions, OPTIONS, Topology};
@@ -53,7 +56,7 @@ fn program_name(node: usize, count: usize) -> String {
 
 /// A program for Maelstrom.
 pub(super) struct Maelstrom {
-    name: String,
+    profile: Profile,
     program: String,
     arguments: Vec<String>,
     options: MaelstromOptions,
@@ -68,16 +71,21 @@ pub(super) fn new(name: &str, command: &str, options: MaelstromOptions) -> Maels
     };
     let mut words = command.split_whitespace().map(absolute);
     let program = words.next().unwrap_or_default();
-    Maelstrom { name: name.to_owned(), program, arguments: words.collect(), options }
+    let profile = Profile {
+        // Maelstrom has a fixed number of clients. With more, a program that retries after conflicts can collapse.
+        needs_few_clients: true,
+        // Its state is in the memory of the process.
+        forgets_when_killed: true,
+        leadership: Leadership::Inferred,
+        supports_proxies: true,
+        ..Profile::new(name, "a program for Maelstrom, which reads and writes messages as JSON")
+    };
+    Maelstrom { profile, program, arguments: words.collect(), options }
 }
 
 impl System for Maelstrom {
-    fn name(&self) -> &str {
-        &self.name
-    }
-
-    fn summary(&self) -> &'static str {
-        "a program for Maelstrom, which reads and writes messages as JSON"
+    fn profile(&self) -> &Profile {
+        &self.profile
     }
 
     fn launch(&self, node: usize, layout: &Layout, settings: &Settings) -> Launch {
@@ -148,24 +156,6 @@ impl System for Maelstrom {
 
     fn accompany(&self, layout: Arc<Layout>) -> Boxed<'static, ()> {
         Box::pin(services::serve(layout))
-    }
-
-    /// Maelstrom has a fixed number of clients. With more, a program that retries after conflicts can collapse.
-    fn needs_few_clients(&self) -> bool {
-        true
-    }
-
-    /// Its state is in the memory of the process.
-    fn forgets_when_killed(&self) -> bool {
-        true
-    }
-
-    fn leadership(&self) -> super::Leadership {
-        super::Leadership::Inferred
-    }
-
-    fn supports_proxies(&self) -> bool {
-        true
     }
 
     fn missing_requirement(&self) -> Option<String> {

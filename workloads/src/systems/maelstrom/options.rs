@@ -18,7 +18,6 @@ const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The options of one run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct MaelstromOptions {
     /// The neighbours that nodes are told about.
     pub topology: Topology,
@@ -72,7 +71,6 @@ fn latency(text: &str) -> Option<Duration> {
 
 /// Which nodes are neighbours. It is only advice: every node can reach every other one.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Topology {
     /// Rows of a square, filled one after the other.
     #[default]

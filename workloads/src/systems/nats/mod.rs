@@ -1,45 +1,26 @@
-//! `nats`: NATS JetStream. Every key is a subject of one replicated stream, and the latest message of a subject is its value.
+//! `client = "nats"`: NATS JetStream. Every key is a subject of one replicated stream, and the latest message of a subject is its value.
 //!
 //! The protocol is text: a request is a message with a subject to reply to.
 
-mod sampler;
-mod transfer;
+pub(super) mod sampler;
+pub(super) mod transfer;
 
-use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use rafture_checker::samples::Promises;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 
-use super::client::{self, Attempt, Protocol, Refusal};
+use super::built_in::has;
+use super::client::{Attempt, Protocol, Refusal};
 use super::outcome::{self, NoEffect};
-use super::value_sizes::{self, ValueSizes};
-use super::{
-    AdminCommand, Boxed, Client, Launch, Layout, NodeLayout, Route, STATUS_TIMEOUT, Sampler, Settings,
-    Status, System, SystemOption, leader, missing_program,
-};
+use super::value_sizes::ValueSizes;
+use super::{Layout, NodeLayout, Options, Status};
 use crate::node_commands;
 use crate::operation::{Access, Operation, Step};
-
-const READ: SystemOption = SystemOption {
-    name: "read",
-    values: &["leader", "direct"],
-    summary: "whether the leader of the stream answers reads, or any replica (`allow_direct`)",
-};
-
-const SYNC: SystemOption = SystemOption {
-    name: "sync",
-    values: &["2m", "10s", "always"],
-    summary: "how often a node syncs its data to disk (`sync_interval`); needs version 2.10 or later if it is not 2m",
-};
 
 const STREAM: &str = "rafture";
 /// The error of JetStream if there is no such message.
@@ -52,157 +33,45 @@ const NO_EFFECT: NoEffect<'static, u64> = NoEffect {
     failures: &[10054, 10109],
 };
 
-pub(super) struct Nats {
-    is_direct: bool,
-    sizes: ValueSizes,
-    sync: String,
+pub(super) async fn status(node: &NodeLayout) -> Option<Status> {
+    let subject = format!("$JS.API.STREAM.INFO.{STREAM}");
+    let stream = Connection::open(node).await.ok()?.request(&subject, "").await.ok()?.json().ok()?;
+    let progress = stream["state"]["last_seq"].as_u64().unwrap_or(0);
+    let leads = stream["cluster"]["leader"] == node.name || stream["config"]["num_replicas"] == 1;
+    // No answer has the term. Of two leaders, the new one soon has more messages.
+    Some(Status { term: progress, leads, progress })
 }
 
-pub(super) fn new() -> Nats {
-    Nats { is_direct: false, sizes: ValueSizes::default(), sync: SYNC.values[0].into() }
+pub(super) fn supports(operation: &Operation) -> bool {
+    let is_supported =
+        |access| matches!(access, Access::Read | Access::Write(_) | Access::Insert(_) | Access::Members);
+    matches!(&operation.steps[..], [Step { access, .. }] if is_supported(*access)) && !operation.is_repeatable
 }
 
-impl System for Nats {
-    fn name(&self) -> &'static str {
-        "nats"
+/// Makes the stream, with a replica on each of these nodes.
+pub(super) async fn prepare(nodes: &[&NodeLayout], options: &Options) -> Result<(), String> {
+    let stream = json!({
+        "name": STREAM, "subjects": [format!("{STREAM}.>")], "num_replicas": nodes.len(),
+        "storage": "file", "retention": "limits", "discard": "old", "allow_direct": is_direct(options),
+    });
+    let creating = async {
+        let subject = format!("$JS.API.STREAM.CREATE.{STREAM}");
+        Connection::open(nodes[0]).await?.request(&subject, &stream.to_string()).await?.json()
+    };
+    let answer = creating.await.map_err(|error| format!("there is no stream: {error}"))?;
+    match &answer["error"] {
+        Value::Null => Ok(()),
+        error => Err(format!("there is no stream: {}", error["description"])),
     }
+}
 
-    fn summary(&self) -> &'static str {
-        "NATS JetStream, a replicated stream of messages"
-    }
-
-    fn launch(&self, node: usize, layout: &Layout, _: &Settings) -> Launch {
-        let own = &layout.nodes[node];
-        let routes: Vec<String> = layout.nodes.iter().map(|other| format!("nats://{}", other.peer)).collect();
-        let sync = match &*self.sync {
-            // It is the default, and older versions do not know the setting.
-            "2m" => String::new(),
-            sync => format!(", sync_interval: {sync}"),
-        };
-        // A cluster of one server would wait for a second one.
-        let cluster = match routes.len() {
-            1 => String::new(),
-            _ => format!("cluster {{ name: rafture, listen: \"{}\", routes: {routes:?} }}\n", own.peer),
-        };
-        let text = format!(
-            "server_name: {}\nlisten: \"{}\"\nhttp: \"{}\"\njetstream {{ store_dir: data{sync} }}\n{cluster}",
-            own.name,
-            own.client,
-            sampler::address(own)
-        );
-        Launch {
-            program: "nats-server".into(),
-            arguments: vec!["-c".into(), "nats.conf".into()],
-            files: BTreeMap::from([("nats.conf".into(), text)]),
-            ..Launch::default()
-        }
-    }
-
-    fn status<'a>(&'a self, node: &'a NodeLayout, limit: Duration) -> Boxed<'a, Option<Status>> {
-        Box::pin(async move {
-            let asking = async {
-                let subject = format!("$JS.API.STREAM.INFO.{STREAM}");
-                Connection::open(node).await?.request(&subject, "").await
-            };
-            let answer = timeout(limit, asking).await.ok()?.ok()?;
-            let stream = answer.json().ok()?;
-            let progress = stream["state"]["last_seq"].as_u64().unwrap_or(0);
-            let leads = stream["cluster"]["leader"] == node.name || stream["config"]["num_replicas"] == 1;
-            // No answer has the term. Of two leaders, the new one soon has more messages.
-            Some(Status { term: progress, leads, progress })
-        })
-    }
-
-    fn client(&self, layout: Arc<Layout>, route: Route) -> Box<dyn Client> {
-        let count = layout.nodes.len();
-        client::new(NatsProtocol { layout, is_direct: self.is_direct, sizes: self.sizes }, count, route)
-    }
-
-    fn sampler(&self, layout: Arc<Layout>, node: usize) -> Option<Box<dyn Sampler>> {
-        Some(Box::new(sampler::NatsSampler::new(&layout.nodes[node])))
-    }
-
-    fn promises(&self) -> Promises {
-        sampler::promises(self.sync == "always")
-    }
-
-    /// It cannot be configured (`maxElectionTimeoutDefault` in `server/raft.go`).
-    fn election_timeout(&self, _: Duration) -> Option<Duration> {
-        Some(Duration::from_secs(9))
-    }
-
-    fn supports(&self, operation: &Operation) -> bool {
-        let is_supported =
-            |access| matches!(access, Access::Read | Access::Write(_) | Access::Insert(_) | Access::Members);
-        matches!(&operation.steps[..], [Step { access, .. }] if is_supported(*access))
-            && !operation.is_repeatable
-    }
-
-    fn start_timeout(&self) -> Duration {
-        Duration::from_secs(30)
-    }
-
-    fn prepare<'a>(&'a self, layout: &'a Layout) -> Boxed<'a, Result<(), String>> {
-        Box::pin(async move {
-            let stream = json!({
-                "name": STREAM, "subjects": [format!("{STREAM}.>")], "num_replicas": layout.nodes.len(),
-                "storage": "file", "retention": "limits", "discard": "old", "allow_direct": self.is_direct,
-            });
-            let creating = async {
-                let subject = format!("$JS.API.STREAM.CREATE.{STREAM}");
-                Connection::open(&layout.nodes[0]).await?.request(&subject, &stream.to_string()).await?.json()
-            };
-            let answer = creating.await.map_err(|error| format!("there is no stream: {error}"))?;
-            match &answer["error"] {
-                Value::Null => Ok(()),
-                error => Err(format!("there is no stream: {}", error["description"])),
-            }
-        })
-    }
-
-    fn usual_run(&self) -> &'static str {
-        "--nodes 3 --workload set --faults power-loss@all --interval 20s --time-limit 10s --recovery-time 10s --serve-within 60s"
-    }
-
-    fn program(&self) -> Option<PathBuf> {
-        Some("nats-server".into())
-    }
-
-    fn missing_requirement(&self) -> Option<String> {
-        missing_program("nats-server", "nats-server")
-    }
-
-    fn options(&self) -> &'static [SystemOption] {
-        &[READ, SYNC, value_sizes::OPTION]
-    }
-
-    fn set_option(&mut self, name: &str, value: &str) {
-        match name {
-            name if name == READ.name => self.is_direct = value == "direct",
-            name if name == value_sizes::OPTION.name => self.sizes = ValueSizes::named(value),
-            _ => value.clone_into(&mut self.sync),
-        }
-    }
-
-    fn admin_commands(&self) -> &'static [AdminCommand] {
-        &[AdminCommand::Transfer]
-    }
-
-    fn administer<'a>(
-        &'a self,
-        _: AdminCommand,
-        node: usize,
-        layout: &'a Layout,
-    ) -> Boxed<'a, Result<String, String>> {
-        Box::pin(async move {
-            let (asked, _) = leader(self, layout, STATUS_TIMEOUT).await.ok_or("no node leads")?;
-            transfer::transfer(&layout.nodes[asked], &layout.nodes[node].name).await
-        })
-    }
+/// Whether any replica answers reads, and not only the leader of the stream.
+fn is_direct(options: &Options) -> bool {
+    has(options, "read", "direct")
 }
 
 /// A connection to one server. Only one request is open at a time.
-struct Connection {
+pub(super) struct Connection {
     stream: BufReader<TcpStream>,
     /// The subject that replies come to, without the number of the request.
     inbox: String,
@@ -283,10 +152,16 @@ impl Connection {
     }
 }
 
-struct NatsProtocol {
+pub(super) struct NatsProtocol {
     layout: Arc<Layout>,
     is_direct: bool,
     sizes: ValueSizes,
+}
+
+impl NatsProtocol {
+    pub(super) fn new(layout: Arc<Layout>, options: &Options) -> NatsProtocol {
+        NatsProtocol { layout, is_direct: is_direct(options), sizes: ValueSizes::of(options) }
+    }
 }
 
 impl Protocol for NatsProtocol {

@@ -23,7 +23,7 @@ const INTERVAL: Duration = Duration::from_millis(200);
 const ACCOUNT: &str = "%24G";
 
 /// What NATS promises. `is_synced`: it syncs each message.
-pub(super) fn promises(is_synced: bool) -> Promises {
+pub(in crate::systems) fn promises(is_synced: bool) -> Promises {
     // Not `Term`: in version 2.10, a candidate or a follower that is behind lowers its term (`processAppendEntry` in `server/raft.go`).
     // Not `Commit`: a replica that does not fit the leader deletes its messages, and copies them again. Not `Calm`: a leader steps down
     // when the server above it asks for that.
@@ -33,12 +33,12 @@ pub(super) fn promises(is_synced: bool) -> Promises {
     if is_synced { always.with(&[Promise::CatchUp, Promise::State, Promise::Vote]) } else { always }
 }
 
-/// Where a node has its monitoring port.
-pub(super) fn address(node: &NodeLayout) -> SocketAddr {
+/// Where a node has its monitoring port: the first of `node.ports`.
+fn address(node: &NodeLayout) -> SocketAddr {
     SocketAddr::new(node.client.ip(), node.peer.port() + 1)
 }
 
-pub(super) struct NatsSampler {
+pub(in crate::systems) struct NatsSampler {
     name: String,
     pages: HttpClient,
 }
@@ -68,7 +68,7 @@ impl Group {
 }
 
 impl NatsSampler {
-    pub(super) fn new(node: &NodeLayout) -> NatsSampler {
+    pub(in crate::systems) fn new(node: &NodeLayout) -> NatsSampler {
         NatsSampler { name: node.name.clone(), pages: HttpClient::new(address(node)) }
     }
 }

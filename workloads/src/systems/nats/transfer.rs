@@ -12,7 +12,7 @@ const BAD_REQUEST: u64 = 10003;
 
 /// Asks `leader` to step down in favour of the node `target`, and returns what was done. NATS takes another node if it has not heard
 /// from the target for some seconds. Before version 2.11 it always chooses the next leader itself.
-pub(super) async fn transfer(leader: &NodeLayout, target: &str) -> Result<String, String> {
+pub(in crate::systems) async fn transfer(leader: &NodeLayout, target: &str) -> Result<String, String> {
     let name = &leader.name;
     if name == target {
         return Ok(format!("{name} leads already"));

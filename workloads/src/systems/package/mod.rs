@@ -10,22 +10,19 @@
 //! | `cache` | one installation at a time, complete or not at all |
 //! | `coverage` | what line coverage needs: a build with instruments, or sources |
 //! | `edits` | a Go module with changes that a switch turns on |
-//! | `versioned` | a built-in system with the program of a package |
 
 mod cache;
 mod coverage;
 mod edits;
 mod recipe;
 mod tools;
-mod versioned;
 
 use std::path::{Path, PathBuf};
 
-use super::{described, is_program, maelstrom, zookeeper};
+use super::{described, is_program, maelstrom};
 pub use cache::{CACHE_VARIABLE, COMPLETE, user_cache};
 pub use edits::{Edit, MARKS_VARIABLE};
 pub use recipe::{Recipe, check_word};
-pub(super) use versioned::Versioned;
 
 /// One version of a recipe. It may not be installed yet.
 #[derive(Debug, Clone)]
@@ -56,13 +53,14 @@ pub fn recipe_of(name: &str, version: Option<&str>) -> Result<Option<Recipe>, St
     if described::is_description(name) {
         return described::recipe(name);
     }
-    super::named(name).map(|_| recipe::built_in(name, version))
+    super::named(name).map(|_| (name == "etcd").then(|| recipe::of_etcd(version)))
 }
 
 /// The program of a system in the folder of an unpacked archive.
 pub fn program_in(archive: &Path, system: &str) -> Option<PathBuf> {
     let program = match system {
-        "zookeeper" => zookeeper::START_SCRIPT.to_owned(),
+        // Its program is `java`, which the archive does not have. `zookeeper.toml` finds the jars by this script.
+        "zookeeper" => "zkServer.sh".to_owned(),
         _ => recipe_of(system, None).ok()??.program,
     };
     [archive.join("bin").join(&program), archive.join(&program)].into_iter().find(|file| is_program(file))

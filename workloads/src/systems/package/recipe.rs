@@ -1,8 +1,6 @@
-//! What to install for a system: `[package]` in a description, `install` in a file of bugs, or an entry of `recipes.toml`.
+//! What to install for a system: `[package]` in a description, `install` in a file of bugs, or the recipe of etcd.
 //!
 //! Its words become parts of paths, commands and build files. They are checked when they are read, so no other code has to quote them.
-
-use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, de};
 
@@ -159,18 +157,21 @@ fn numbers(version: &str) -> Vec<u64> {
     version.split(['.', '-', '+']).map_while(|number| number.parse().ok()).collect()
 }
 
-/// The recipe of a system that has no description.
-pub(super) fn built_in(name: &str, version: Option<&str>) -> Option<Recipe> {
-    #[derive(Deserialize)]
-    struct Entry {
-        #[serde(default)]
-        since: Vec<u64>,
-        package: Recipe,
+/// The recipe of etcd, which has no description. Before 3.5, the server is no Go module of its own.
+pub(super) fn of_etcd(version: Option<&str>) -> Recipe {
+    let is_module = version.is_none_or(|version| numbers(version) >= vec![3, 5]);
+    let (tool, name) =
+        if is_module { (Tool::Go, "go.etcd.io/etcd/server/v3") } else { (Tool::Conda, "etcd") };
+    let (with, python) = Default::default();
+    Recipe {
+        tool,
+        name: name.into(),
+        program: "etcd".into(),
+        main: None,
+        with,
+        python,
+        is_only_listed: false,
     }
-    let mut all: BTreeMap<String, Vec<Entry>> =
-        toml::from_str(include_str!("recipes.toml")).expect("a test reads it");
-    let fits = |entry: &Entry| version.is_none_or(|version| numbers(version) >= entry.since);
-    all.remove(name)?.into_iter().find(fits).map(|entry| entry.package)
 }
 
 #[cfg(test)]

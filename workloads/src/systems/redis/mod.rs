@@ -1,188 +1,55 @@
-//! `redis`: Redis or Valkey with Sentinel, which makes another node the master when the master is silent.
-//!
-//! Each node is a server and a Sentinel. Replicas copy the master without confirming anything, so a master that is cut off goes on
-//! accepting writes, and loses them when it becomes a replica.
+//! `client = "sentinel"`: Redis or Valkey with Sentinel. Each node is a server, and has a Sentinel at the port for other nodes.
 
-mod sampler;
+pub(super) mod sampler;
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
-use rafture_checker::samples::Promises;
-use rafture_types::topology::Topology;
-use tokio::time::timeout;
-
-use super::client::{self, Attempt, Protocol, Refusal};
+use super::built_in::has;
+use super::client::{Attempt, Protocol, Refusal};
 use super::outcome::NoEffect;
-use super::{
-    Boxed, Client, Launch, Layout, NodeLayout, Route, Sampler, Settings, Status, System, SystemOption,
-    missing_program,
-};
+use super::{Layout, NodeLayout, Options, Status};
 use crate::node_commands;
 use crate::operation::{Access, Completion, Operation};
 use crate::resp::{Connection, Reply};
 
-const WAIT: SystemOption = SystemOption {
-    name: "wait",
-    values: &["off", "on"],
-    summary: "whether an operation counts as done only when a replica has the data (`WAIT 1 200`)",
-};
-
 /// The name of the master for Sentinel.
 const MASTER: &str = "rafture";
 
-/// A Sentinel begins a failover if the master is silent for so long.
-const DOWN_AFTER_MS: u64 = 500;
-/// How long a failover may take.
-const FAILOVER_MS: u64 = 2000;
-
-#[derive(Default)]
-pub(super) struct Redis {
-    waits: bool,
+pub(super) async fn status(node: &NodeLayout) -> Option<Status> {
+    let role = Connection::open(node.client).await.ok()?.call(&["ROLE"]).await.ok()?;
+    let Reply::Array(role) = role else { return None };
+    let leads = role.first()? == &Reply::Bulk("master".into());
+    let progress = role.iter().find_map(|part| match part {
+        Reply::Integer(offset) if leads => u64::try_from(*offset).ok(),
+        _ => None,
+    });
+    let term = sentinel(node).await.ok()?.get("config-epoch")?.parse().ok()?;
+    Some(Status { term, leads, progress: progress.unwrap_or(0) })
 }
 
-pub(super) fn new() -> Redis {
-    Redis::default()
+/// Without scripts, it cannot compare a value and change it.
+pub(super) fn supports(operation: &Operation) -> bool {
+    let is_conditional =
+        |access| matches!(access, Access::Expect(_) | Access::Acquire(_) | Access::Release(_));
+    node_commands::supports(operation)
+        && !operation.is_repeatable
+        && !operation.steps.iter().any(|step| is_conditional(step.access))
 }
 
-impl System for Redis {
-    fn name(&self) -> &'static str {
-        "redis"
-    }
-
-    fn summary(&self) -> &'static str {
-        "Redis or Valkey with Sentinel"
-    }
-
-    /// Sentinel writes into both configuration files, so they are in the folder of the data.
-    fn launch(&self, node: usize, layout: &Layout, _: &Settings) -> Launch {
-        let (own, first) = (&layout.nodes[node], &layout.nodes[0]);
-        let (address, master) = (own.client.ip(), first.client.ip());
-        let mut server = format!(
-            "bind {address}\nport {}\nprotected-mode no\nappendonly yes\nappendfsync always\nsave \"\"\n\
-             repl-diskless-sync-delay 0\n",
-            own.client.port()
-        );
-        if node > 0 {
-            let _ = writeln!(server, "replicaof {master} {}", first.client.port());
-        }
-        let mut sentinel = format!(
-            "bind {address}\nport {}\nprotected-mode no\nsentinel monitor {MASTER} {master} {} {}\n\
-             sentinel down-after-milliseconds {MASTER} {DOWN_AFTER_MS}\nsentinel failover-timeout {MASTER} {FAILOVER_MS}\n\
-             sentinel parallel-syncs {MASTER} 2\n",
-            own.peer.port(),
-            first.client.port(),
-            Topology::new(layout.nodes.len()).quorum(),
-        );
-        // Otherwise it asks the master for its replicas only every ten seconds.
-        for replica in &layout.nodes[1..] {
-            let (address, port) = (replica.client.ip(), replica.client.port());
-            let _ = writeln!(sentinel, "sentinel known-replica {MASTER} {address} {port}");
-        }
-        Launch {
-            program: "redis-server".into(),
-            arguments: vec!["server.conf".into()],
-            files: BTreeMap::from([("server.conf".into(), server), ("sentinel.conf".into(), sentinel)]),
-            runs_in_data: true,
-            // The signal ends the Sentinel if its server ends.
-            setup: "setpriv --pdeathsig KILL \"$0\" sentinel.conf --sentinel &".into(),
-            ..Launch::default()
+/// An error unless every Sentinel knows all nodes. Until then, none of them replaces the master.
+pub(super) async fn check_sentinels(nodes: &[&NodeLayout]) -> Result<(), String> {
+    let others = (nodes.len() - 1).to_string();
+    for node in nodes {
+        let master =
+            sentinel(node).await.map_err(|error| format!("the Sentinel of {}: {error}", node.name))?;
+        if ["num-slaves", "num-other-sentinels"].iter().any(|known| master.get(*known) != Some(&others)) {
+            return Err(format!("the Sentinel of {} does not know all nodes yet", node.name));
         }
     }
-
-    fn status<'a>(&'a self, node: &'a NodeLayout, limit: Duration) -> Boxed<'a, Option<Status>> {
-        Box::pin(async move {
-            let asking = async {
-                let role = Connection::open(node.client).await?.call(&["ROLE"]).await?;
-                Ok::<_, io::Error>((role, sentinel(node).await?))
-            };
-            let (role, sentinel) = timeout(limit, asking).await.ok()?.ok()?;
-            let Reply::Array(role) = role else { return None };
-            let leads = role.first()? == &Reply::Bulk("master".into());
-            let progress = role.iter().find_map(|part| match part {
-                Reply::Integer(offset) if leads => u64::try_from(*offset).ok(),
-                _ => None,
-            });
-            let term = sentinel.get("config-epoch")?.parse().ok()?;
-            Some(Status { term, leads, progress: progress.unwrap_or(0) })
-        })
-    }
-
-    fn client(&self, layout: Arc<Layout>, route: Route) -> Box<dyn Client> {
-        let count = layout.nodes.len();
-        client::new(RedisProtocol { layout, waits: self.waits, reads_replicas: false }, count, route)
-    }
-
-    fn sampler(&self, layout: Arc<Layout>, node: usize) -> Option<Box<dyn Sampler>> {
-        Some(Box::new(sampler::RedisSampler::new(&layout.nodes[node])))
-    }
-
-    /// It is not Raft; `sampler` says how it differs.
-    fn promises(&self) -> Promises {
-        Promises::none()
-    }
-
-    /// A Sentinel that was not elected tries again after twice the time of a failover, and up to a second more.
-    fn election_timeout(&self, _: Duration) -> Option<Duration> {
-        Some(Duration::from_millis(2 * FAILOVER_MS + 1000))
-    }
-
-    fn local_reader(&self, layout: Arc<Layout>, node: usize) -> Option<Box<dyn Client>> {
-        Some(client::only_at(RedisProtocol { layout, waits: false, reads_replicas: true }, node))
-    }
-
-    /// Without scripts, it cannot compare a value and change it.
-    fn supports(&self, operation: &Operation) -> bool {
-        let is_conditional =
-            |access| matches!(access, Access::Expect(_) | Access::Acquire(_) | Access::Release(_));
-        node_commands::supports(operation)
-            && !operation.is_repeatable
-            && !operation.steps.iter().any(|step| is_conditional(step.access))
-    }
-
-    /// Every Sentinel must know all nodes, or none of them replaces the master.
-    fn prepare<'a>(&'a self, layout: &'a Layout) -> Boxed<'a, Result<(), String>> {
-        Box::pin(async move {
-            let others = (layout.nodes.len() - 1).to_string();
-            for node in &layout.nodes {
-                let master = sentinel(node)
-                    .await
-                    .map_err(|error| format!("the Sentinel of {}: {error}", node.name))?;
-                for known in ["num-slaves", "num-other-sentinels"] {
-                    if master.get(known) != Some(&others) {
-                        return Err(format!("the Sentinel of {} does not know all nodes yet", node.name));
-                    }
-                }
-            }
-            Ok(())
-        })
-    }
-
-    fn usual_run(&self) -> &'static str {
-        // The old master takes writes until its Sentinel looks at it again, which can take ten seconds after the partition.
-        "--nodes 3 --workload set --faults partition:isolate=4s@leader --interval 20s --time-limit 6s --recovery-time 13s"
-    }
-
-    fn program(&self) -> Option<PathBuf> {
-        Some("redis-server".into())
-    }
-
-    fn missing_requirement(&self) -> Option<String> {
-        missing_program("redis-server", "redis-server")
-    }
-
-    fn options(&self) -> &'static [SystemOption] {
-        &[WAIT]
-    }
-
-    fn set_option(&mut self, _: &str, value: &str) {
-        self.waits = value == "on";
-    }
+    Ok(())
 }
 
 /// What the Sentinel of a node knows about the master.
@@ -204,7 +71,7 @@ async fn known_master(sentinel: &Connection) -> io::Result<BTreeMap<String, Stri
     Ok(words.chunks_exact(2).map(|pair| (text(&pair[0]), text(&pair[1]))).collect())
 }
 
-struct RedisProtocol {
+pub(super) struct RedisProtocol {
     layout: Arc<Layout>,
     waits: bool,
     reads_replicas: bool,
@@ -253,6 +120,15 @@ impl Protocol for RedisProtocol {
 }
 
 impl RedisProtocol {
+    pub(super) fn new(layout: Arc<Layout>, options: &Options) -> RedisProtocol {
+        RedisProtocol { layout, waits: has(options, "wait", "on"), reads_replicas: false }
+    }
+
+    /// For reads from the copy of one server.
+    pub(super) fn local(layout: Arc<Layout>) -> RedisProtocol {
+        RedisProtocol { layout, waits: false, reads_replicas: true }
+    }
+
     /// The master that a replica names: `slave`, its address, its port, …
     fn master(&self, role: &[Reply]) -> Option<usize> {
         let [_, Reply::Bulk(address), Reply::Integer(port), ..] = role else { return None };

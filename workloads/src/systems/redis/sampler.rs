@@ -17,7 +17,7 @@ use crate::resp::{Connection, Reply};
 /// A failover takes more than half a second.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-pub(super) struct RedisSampler {
+pub(in crate::systems) struct RedisSampler {
     server: SocketAddr,
     sentinel: SocketAddr,
     /// Connections to both without an open request. Otherwise a paused node would get all requests at once when it resumes.
@@ -25,7 +25,7 @@ pub(super) struct RedisSampler {
 }
 
 impl RedisSampler {
-    pub(super) fn new(node: &NodeLayout) -> RedisSampler {
+    pub(in crate::systems) fn new(node: &NodeLayout) -> RedisSampler {
         RedisSampler { server: node.client, sentinel: sentinel_address(node), idle: None }
     }
 

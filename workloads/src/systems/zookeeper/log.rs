@@ -1,4 +1,4 @@
-//! The log of a ZooKeeper server: its format, and the programming errors in it.
+//! The programming errors in the log of a ZooKeeper server. Each takes two lines, so `fatal` in a description cannot find them.
 //!
 //! A server catches every exception of its protocol, logs it, and begins a new election. So only the log shows such an error.
 
@@ -9,22 +9,13 @@ use std::path::Path;
 
 use crate::systems::outcome::excerpt;
 
-/// Without a configuration, logback writes several lines for each request.
-pub(super) const LOGBACK: &str = r#"<configuration>
-<appender name="out" class="ch.qos.logback.core.ConsoleAppender">
-<encoder><pattern>%d %level %logger{0}: %msg%n</pattern></encoder>
-</appender>
-<root level="INFO"><appender-ref ref="out"/></root>
-</configuration>
-"#;
-
 /// No fault of a network or a disk is reported as one of these.
 const PROGRAMMING_ERRORS: [&str; 3] = ["NullPointerException", "ClassCastException", "AssertionError"];
 /// How a line of a stack trace begins in the code for elections and replication.
 const IN_PROTOCOL: &str = "\tat org.apache.zookeeper.server.quorum.";
 
 /// Each programming error that the protocol has thrown on the node with this folder, and where. A frequent one must not hide the others.
-pub(super) fn programming_errors(folder: &Path) -> Option<String> {
+pub(in crate::systems) fn programming_errors(folder: &Path) -> Option<String> {
     let logs = ["stdout.log", "stderr.log"].into_iter().filter_map(|name| File::open(folder.join(name)).ok());
     let errors: Vec<String> = logs.map(BufReader::new).flat_map(errors_in).collect();
     (!errors.is_empty()).then(|| errors.join("; "))

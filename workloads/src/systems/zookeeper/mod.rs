@@ -1,72 +1,24 @@
-//! `zookeeper`: Apache ZooKeeper. Every key is a node of its tree. The elements of a set are the children of its key.
-//!
-//! Any server answers reads with what it has, so they can be old. A `sync` before a read makes that rare. Only a write before it
-//! rules it out, because a `sync` asks no majority (ZooKeeper Internals, "Consistency Guarantees").
+//! `client = "zookeeper"`: Apache ZooKeeper. Every key is a node of its tree. The elements of a set are the children of its key.
 //!
 //! The protocol (Jute) consists of numbers and texts with their lengths.
 
-mod log;
-mod sampler;
+pub(super) mod log;
+pub(super) mod sampler;
 
-use std::collections::BTreeMap;
-use std::fmt::Write as _;
-use std::fs;
 use std::io;
-use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::{Buf, BufMut};
-use rafture_checker::samples::Promises;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 
-use super::client::{self, Attempt, Protocol, Refusal};
-use super::value_sizes::{self, ValueSizes};
-use super::{
-    Boxed, Client, Launch, Layout, NodeLayout, Route, Sampler, Settings, Status, System, SystemOption,
-    missing_program,
-};
+use super::client::{Attempt, Protocol, Refusal};
+use super::value_sizes::ValueSizes;
+use super::{Layout, NodeLayout, Options, Status};
 use crate::node_commands;
 use crate::operation::{Access, Operation, Step, UNKNOWN_ERROR, Unexpected};
 
-/// The file by which `--program` names the unpacked archive of Apache.
-pub(super) const START_SCRIPT: &str = "zkServer.sh";
-
-const READ: SystemOption = SystemOption {
-    name: "read",
-    values: &["local", "sync", "write"],
-    summary: "what a client sends before a read: nothing, a `sync`, or a write, which makes the read linearizable",
-};
-
-const SNAPSHOTS: SystemOption = SystemOption {
-    name: "snapshots",
-    values: &["rare", "frequent"],
-    summary: "a server writes a snapshot and begins a new log after at most 100,000 changes, or 100",
-};
-const COMMIT_LOG: SystemOption = SystemOption {
-    name: "commit-log",
-    values: &["short", "long"],
-    summary: "a leader keeps 500 changes in memory for followers that are behind, or 50,000",
-};
-const RESTART: SystemOption = SystemOption {
-    name: "restart",
-    values: &["plain", "sync"],
-    summary: "whether the files of a server are synced before it starts; it does not sync the log that a kill has left",
-};
-const EXCEPTIONS: SystemOption = SystemOption {
-    name: "exceptions",
-    values: &["ignored", "fatal"],
-    summary: "whether it counts as a crash if elections or replication log a programming error, such as a null pointer",
-};
-
-/// The libraries of the Debian package.
-const JARS: &str = "/usr/share/java";
-/// A follower begins an election if its leader is silent for this many ticks.
-const SILENT_TICKS: u64 = 4;
-const TICK_MS: u64 = 500;
 /// Time without a request after which a server ends a session.
 const SESSION_MS: i32 = 10_000;
 /// Types of requests.
@@ -86,187 +38,27 @@ const ANY_VERSION: i32 = -1;
 const BARRIER: &str = "barrier";
 
 /// What a client sends before a read.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 enum BeforeRead {
-    #[default]
     Nothing,
     Sync,
     Write,
 }
 
-#[derive(Default)]
-pub(super) struct ZooKeeper {
-    before_read: BeforeRead,
-    sizes: ValueSizes,
-    has_frequent_snapshots: bool,
-    has_long_commit_log: bool,
-    syncs_before_start: bool,
-    has_fatal_exceptions: bool,
+pub(super) async fn status(node: &NodeLayout) -> Option<Status> {
+    sampler::status(&sampler::command(node.client, "srvr").await.ok()?)
 }
 
-pub(super) fn new() -> ZooKeeper {
-    ZooKeeper::default()
+pub(super) fn supports(operation: &Operation) -> bool {
+    let accesses: Vec<Access> = operation.steps.iter().map(|step| step.access).collect();
+    matches!(
+        accesses[..],
+        [Access::Read | Access::Write(_) | Access::Insert(_) | Access::Members]
+            | [Access::Expect(_), Access::Write(_)]
+    ) && !operation.is_repeatable
 }
 
-impl System for ZooKeeper {
-    fn name(&self) -> &'static str {
-        "zookeeper"
-    }
-
-    fn summary(&self) -> &'static str {
-        "Apache ZooKeeper, a replicated tree of values"
-    }
-
-    fn launch(&self, node: usize, layout: &Layout, _: &Settings) -> Launch {
-        let own = &layout.nodes[node];
-        let mut text = format!(
-            "tickTime={TICK_MS}\ninitLimit=10\nsyncLimit={SILENT_TICKS}\ndataDir=data\nclientPort={}\nclientPortAddress={}\n\
-             admin.enableServer=false\n4lw.commands.whitelist=*\nmaxClientCnxns=0\n",
-            own.client.port(),
-            own.client.ip()
-        );
-        for (number, other) in layout.nodes.iter().enumerate() {
-            let (ip, port) = (other.peer.ip(), other.peer.port());
-            let _ = writeln!(text, "server.{}={ip}:{port}:{}", number + 1, port + 1);
-        }
-        if self.has_frequent_snapshots {
-            // Each snapshot begins a new log, for which a server would reserve 64 MB.
-            text += "snapCount=100\npreAllocSize=64\n";
-        }
-        if self.has_long_commit_log {
-            text += "commitLogCount=50000\n";
-        }
-        let sync = if self.syncs_before_start { "find data -exec sync {} +\n" } else { "" };
-        let words = [
-            "-Xmx256m",
-            "-XX:+UseSerialGC",
-            // A killed process would leave this data in `/tmp`.
-            "-XX:-UsePerfData",
-            // The optimizing compiler takes more CPU time than it saves in a short run.
-            "-XX:TieredStopAtLevel=1",
-            "-Dlogback.configurationFile=logback.xml",
-            "org.apache.zookeeper.server.quorum.QuorumPeerMain",
-            "zoo.cfg",
-        ];
-        Launch {
-            program: "java".into(),
-            arguments: words.map(str::to_owned).into(),
-            files: BTreeMap::from([("zoo.cfg".into(), text), ("logback.xml".into(), log::LOGBACK.into())]),
-            setup: format!("{sync}{}", setup(node + 1)),
-            ..Launch::default()
-        }
-    }
-
-    fn status<'a>(&'a self, node: &'a NodeLayout, limit: Duration) -> Boxed<'a, Option<Status>> {
-        Box::pin(async move {
-            sampler::status(&timeout(limit, sampler::command(node.client, "srvr")).await.ok()?.ok()?)
-        })
-    }
-
-    fn client(&self, layout: Arc<Layout>, route: Route) -> Box<dyn Client> {
-        let count = layout.nodes.len();
-        client::new(
-            ZooKeeperProtocol { layout, before_read: self.before_read, sizes: self.sizes, latest: 0 },
-            count,
-            route,
-        )
-    }
-
-    fn sampler(&self, layout: Arc<Layout>, node: usize) -> Option<Box<dyn Sampler>> {
-        Some(Box::new(sampler::ZooKeeperSampler::new(layout.nodes[node].client)))
-    }
-
-    fn promises(&self) -> Promises {
-        sampler::promises()
-    }
-
-    fn election_timeout(&self, _: Duration) -> Option<Duration> {
-        Some(Duration::from_millis(SILENT_TICKS * TICK_MS))
-    }
-
-    fn local_reader(&self, layout: Arc<Layout>, node: usize) -> Option<Box<dyn Client>> {
-        Some(client::only_at(
-            ZooKeeperProtocol { layout, before_read: BeforeRead::Nothing, sizes: self.sizes, latest: 0 },
-            node,
-        ))
-    }
-
-    fn supports(&self, operation: &Operation) -> bool {
-        let accesses: Vec<Access> = operation.steps.iter().map(|step| step.access).collect();
-        matches!(
-            accesses[..],
-            [Access::Read | Access::Write(_) | Access::Insert(_) | Access::Members]
-                | [Access::Expect(_), Access::Write(_)]
-        ) && !operation.is_repeatable
-    }
-
-    fn start_timeout(&self) -> Duration {
-        Duration::from_secs(60)
-    }
-
-    fn usual_run(&self) -> &'static str {
-        "--nodes 3 --faults pause --time-limit 10s --serve-within 20s"
-    }
-
-    /// It stands in the name of a file.
-    fn version(&self) -> Option<String> {
-        let files = fs::read_dir(JARS).ok()?.flatten().map(|entry| entry.file_name());
-        let version = |file: std::ffi::OsString| {
-            let version = file.to_str()?.strip_prefix("zookeeper-")?.strip_suffix(".jar")?;
-            version.starts_with(|first: char| first.is_ascii_digit()).then(|| format!("ZooKeeper {version}"))
-        };
-        files.into_iter().find_map(version)
-    }
-
-    fn missing_requirement(&self) -> Option<String> {
-        let has_jar = fs::exists(format!("{JARS}/zookeeper.jar")).unwrap_or(false);
-        let missing =
-            "there is no ZooKeeper (hint: apt-get install zookeeper, or --system zookeeper@VERSION)";
-        missing_program("java", "zookeeper").or_else(|| (!has_jar).then(|| missing.into()))
-    }
-
-    fn takes_program(&self) -> bool {
-        true
-    }
-
-    fn fatal_line(&self, folder: &Path) -> Option<String> {
-        self.has_fatal_exceptions.then(|| log::programming_errors(folder))?
-    }
-
-    fn options(&self) -> &'static [SystemOption] {
-        &[READ, SNAPSHOTS, COMMIT_LOG, RESTART, EXCEPTIONS, value_sizes::OPTION]
-    }
-
-    fn set_option(&mut self, name: &str, value: &str) {
-        match (name, value) {
-            ("snapshots", _) => self.has_frequent_snapshots = value == "frequent",
-            ("commit-log", _) => self.has_long_commit_log = value == "long",
-            ("restart", _) => self.syncs_before_start = value == "sync",
-            ("exceptions", _) => self.has_fatal_exceptions = value == "fatal",
-            ("value-sizes", _) => self.sizes = ValueSizes::named(value),
-            (_, "sync") => self.before_read = BeforeRead::Sync,
-            (_, "write") => self.before_read = BeforeRead::Write,
-            _ => self.before_read = BeforeRead::Nothing,
-        }
-    }
-}
-
-/// The script before each start. An upgrade changes only the program, so the jars must follow from that.
-///
-/// The `java` of a package brings its own jars. Debian has many loggers, and the first one counts. Apache's script is not run, because it
-/// writes into the archive and takes its settings from there.
-fn setup(id: usize) -> String {
-    format!(
-        r#"mkdir -p data
-[ -e data/myid ] || echo {id} >data/myid
-case $0 in
-java) export CLASSPATH='{JARS}/slf4j-simple.jar:/etc/zookeeper/conf:{JARS}/*' ;;
-*/{START_SCRIPT}) top=${{0%/*}}/..; exec java -cp "$top/conf:$top/*:$top/lib/*" "$@" ;;
-esac"#
-    )
-}
-
-struct ZooKeeperProtocol {
+pub(super) struct ZooKeeperProtocol {
     layout: Arc<Layout>,
     before_read: BeforeRead,
     sizes: ValueSizes,
@@ -275,7 +67,7 @@ struct ZooKeeperProtocol {
 }
 
 /// A session with one server.
-struct Session {
+pub(super) struct Session {
     stream: TcpStream,
     requests: i32,
 }
@@ -393,6 +185,26 @@ impl Protocol for ZooKeeperProtocol {
 }
 
 impl ZooKeeperProtocol {
+    pub(super) fn new(layout: Arc<Layout>, options: &Options) -> ZooKeeperProtocol {
+        let before_read = match options.get("read").map(String::as_str) {
+            Some("local") => BeforeRead::Nothing,
+            Some("sync") => BeforeRead::Sync,
+            // The protocol promises linearizability for no other read.
+            _ => BeforeRead::Write,
+        };
+        ZooKeeperProtocol { layout, before_read, sizes: ValueSizes::of(options), latest: 0 }
+    }
+
+    /// For reads from the copy of one server.
+    pub(super) fn local(layout: Arc<Layout>) -> ZooKeeperProtocol {
+        ZooKeeperProtocol {
+            layout,
+            before_read: BeforeRead::Nothing,
+            sizes: ValueSizes::default(),
+            latest: 0,
+        }
+    }
+
     async fn call(
         &mut self,
         session: &mut Session,

@@ -22,14 +22,14 @@ const HASH_INTERVAL: Duration = Duration::from_secs(2);
 const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving";
 
 /// What ZooKeeper promises.
-pub(super) fn promises() -> Promises {
+pub(in crate::systems) fn promises() -> Promises {
     // Only a leader shows its epoch, so no majority shows a term. Not `CatchUp`: a new leader shows the first number of its epoch, which no
     // change has (`startZkServer` in `Leader.java`), so it stays ahead of its followers until somebody writes. Not `Calm`: a long
     // garbage collection is cause enough for an election.
     Promises::none().with(&[Promise::OneLeader, Promise::Commit, Promise::State])
 }
 
-pub(super) struct ZooKeeperSampler {
+pub(in crate::systems) struct ZooKeeperSampler {
     address: SocketAddr,
     hash_asked: Instant,
     /// The latest hash of the tree, and the change after which the tree had it.
@@ -37,7 +37,7 @@ pub(super) struct ZooKeeperSampler {
 }
 
 impl ZooKeeperSampler {
-    pub(super) fn new(address: SocketAddr) -> ZooKeeperSampler {
+    pub(in crate::systems) fn new(address: SocketAddr) -> ZooKeeperSampler {
         ZooKeeperSampler { address, hash_asked: Instant::now(), hash: None }
     }
 

@@ -95,7 +95,7 @@ impl Knowledge {
 
     pub(super) fn learn(&mut self, operation: &Operation, result: &Value) {
         self.revision = self.revision.max(result["header"]["revision"].as_i64().unwrap_or(0));
-        match Method::named(operation.f) {
+        match Method::named(&operation.f) {
             Some(Method::AuthEnable) => self.has_auth = true,
             Some(Method::LeaseGrant) => self.leases.extend(operation.value["id"].as_u64()),
             Some(Method::RoleDelete) => self.roles.retain(|role| operation.value["role"] != *role),

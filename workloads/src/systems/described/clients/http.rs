@@ -131,7 +131,7 @@ impl HttpProtocol {
         operation: &'a Operation,
         version: String,
     ) -> Result<Exchange<'a>, Attempt> {
-        let described @ Request { method, headers, before, .. } = &self.requests[operation.f];
+        let described @ Request { method, headers, before, .. } = &self.requests[&*operation.f];
         let refused = |reason: String| Attempt::Refused(Refusal::new(reason));
         let failed = |reason: String| Attempt::Completed(Completion::Fail(reason.into()));
         if self.is_local && !described.has_local_form() {
@@ -332,7 +332,12 @@ http.read.path = "/{key}"
         }
         (
             Arc::new(layout),
-            Described::new("a", Plan::parse(DESCRIPTION, Path::new("")).expect("a description")),
+            Described::new(
+                "a",
+                "",
+                Plan::parse(DESCRIPTION, Path::new("")).expect("a description"),
+                &[].into(),
+            ),
         )
     }
 

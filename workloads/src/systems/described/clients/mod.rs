@@ -1,4 +1,4 @@
-//! All that talks to described nodes: the clients of workloads, and probes. The clients for RESP, etcd, ZooKeeper, NATS and SQL are those of the built-in systems.
+//! All that talks to described nodes: the clients of workloads, and probes. The client for RESP is that of the built-in node, and `built_in` lists those of real servers.
 
 pub(super) mod exec;
 pub(super) mod http;
@@ -18,18 +18,19 @@ use super::plan::{Clients, Plan};
 use crate::node_commands;
 use crate::operation::{Completion, Operation};
 use crate::response_limits::ResponseLimits;
+use crate::systems::built_in::BuiltIn;
 use crate::systems::client::{self, Attempt, Protocol, only_at};
 use crate::systems::maelstrom::extensions;
 use crate::systems::rafture::{Dialect, OwnCommand, RespProtocol};
 use crate::systems::sql::{Session, SqlProtocol};
-use crate::systems::{Boxed, Client, Layout, Route, System, postgres};
+use crate::systems::{Boxed, Client, Layout, Route, etcd, nats, redis, zookeeper};
 use exec::ExecProtocol;
 use inferred_leader::{Accepting, Watched};
 
 impl Clients {
     pub(super) fn supports(&self, operation: &Operation) -> bool {
         match self {
-            Clients::Http(requests) => requests.get(operation.f).is_some_and(|request| {
+            Clients::Http(requests) => requests.get(&*operation.f).is_some_and(|request| {
                 // Otherwise the program would not learn the keys.
                 !is_transaction(operation) || request.mentions("{value}")
             }),
@@ -37,8 +38,7 @@ impl Clients {
             Clients::Resp(dialect) => {
                 node_commands::supports(operation) && (!operation.is_repeatable || dialect.session.is_some())
             }
-            Clients::BuiltIn(built_in) => built_in.system().supports(operation),
-            Clients::Sql(_) => postgres::new().supports(operation),
+            Clients::BuiltIn(built_in) => built_in.supports(operation),
         }
     }
 
@@ -48,7 +48,7 @@ impl Clients {
             Clients::Http(requests) => requests.values().any(Request::has_local_form),
             Clients::Resp(dialect) => !dialect.local_reads.is_empty(),
             Clients::Exec { local_command, .. } => !local_command.is_empty(),
-            Clients::BuiltIn(_) | Clients::Sql(_) => false,
+            Clients::BuiltIn(_) => false,
         }
     }
 }
@@ -85,17 +85,27 @@ pub(super) fn new(
         Clients::Exec { command, .. } => {
             start(ExecProtocol::new(&layout, plan, command).for_own(own.is_some()), nodes, route, seen)
         }
-        Clients::BuiltIn(built_in) if nodes.len() == layout.nodes.len() => {
-            built_in.system().client(layout, route)
+        Clients::BuiltIn(BuiltIn::Etcd) => client::of_part(&layout, nodes, route, |part, route| {
+            etcd::client(part.into(), route, &<_>::default())
+        }),
+        Clients::BuiltIn(BuiltIn::Zookeeper) => {
+            client::among(zookeeper::ZooKeeperProtocol::new(layout, &plan.options_by_name()), nodes, route)
         }
-        Clients::BuiltIn(built_in) => {
-            client::of_part(&layout, nodes, route, |part, route| built_in.system().client(part.into(), route))
+        Clients::BuiltIn(BuiltIn::Nats) => {
+            client::among(nats::NatsProtocol::new(layout, &plan.options_by_name()), nodes, route)
         }
-        Clients::Sql(dialect) => {
+        Clients::BuiltIn(BuiltIn::Sentinel) => {
+            client::among(redis::RedisProtocol::new(layout, &plan.options_by_name()), nodes, route)
+        }
+        Clients::BuiltIn(sql @ (BuiltIn::Postgres | BuiltIn::Mysql | BuiltIn::Galera)) => {
             let arguments = sql_arguments(plan, &layout);
-            start(SqlProtocol::new(layout, dialect, arguments), nodes, route, seen)
+            start(SqlProtocol::new(layout, sql.dialect().expect("it is SQL"), arguments), nodes, route, seen)
         }
     };
+    // The limit guards against a wrong description. A known server returns only what clients have written.
+    if plan.file.built_in_status {
+        return client;
+    }
     Box::new(Limited { client, limits: plan.limits() })
 }
 
@@ -131,7 +141,7 @@ impl Client for Limited {
         Box::pin(async move {
             let (completion, node) = self.client.invoke(operation, deadline).await;
             let refusal = match &completion {
-                Completion::Ok(result) => self.limits.admit(operation.f, result).err(),
+                Completion::Ok(result) => self.limits.admit(&operation.f, result).err(),
                 _ => None,
             };
             (refusal.map_or(completion, |error| Completion::Info(error.into())), node)
@@ -141,6 +151,9 @@ impl Client for Limited {
 
 /// A client that reads the copy of one node.
 pub(super) fn local_reader(plan: &Arc<Plan>, layout: Arc<Layout>, node: usize) -> Option<Box<dyn Client>> {
+    if let Some(built_in) = plan.file.status_client() {
+        return built_in.local_reader(layout, node);
+    }
     let has_all_data = plan.file.groups.0.iter().all(|(_, table)| table.each.is_none())
         && plan.file.nodes_of(plan.file.data_setup().number, layout.nodes.len()).contains(&node);
     Some(match &plan.clients {
@@ -148,38 +161,31 @@ pub(super) fn local_reader(plan: &Arc<Plan>, layout: Arc<Layout>, node: usize) -
         Clients::Http(requests) => only_at(HttpProtocol::new(layout, plan, requests).local(), node),
         Clients::Resp(dialect) => only_at(resp(plan, layout, dialect, &dialect.local_reads), node),
         Clients::Exec { local_command, .. } => only_at(ExecProtocol::new(&layout, plan, local_command), node),
-        Clients::BuiltIn(_) | Clients::Sql(_) => return None,
+        Clients::BuiltIn(_) => return None,
     })
 }
 
 /// Does what the clients need in a new cluster. It is repeated until it succeeds.
 pub(super) async fn prepare(plan: &Arc<Plan>, layout: &Arc<Layout>) -> Result<(), String> {
     let nodes = plan.file.client_nodes(layout.nodes.len());
+    let serving = Vec::from_iter(nodes.iter().map(|&node| &layout.nodes[node]));
     match &plan.clients {
-        Clients::BuiltIn(built_in @ super::plan::BuiltIn::Nats) => {
-            built_in
-                .system()
-                .prepare(&Layout { nodes: nodes.iter().map(|&node| layout.nodes[node].clone()).collect() })
-                .await
-        }
+        Clients::BuiltIn(BuiltIn::Nats) => nats::prepare(&serving, &plan.options_by_name()).await,
+        Clients::BuiltIn(BuiltIn::Sentinel) => redis::check_sentinels(&serving).await,
         Clients::Exec { .. } => {
             start_processes(plan, layout);
             plan.processes.check()
         }
         // Reflection may take longer than an operation has.
-        Clients::Http(_) if plan.speaks_grpc() => {
-            prober::grpc_at(plan, &layout.nodes[nodes[0]], "client").greet().await
-        }
-        Clients::Sql(dialect) => {
+        Clients::Http(_) if plan.speaks_grpc() => prober::grpc_at(plan, serving[0], "client").greet().await,
+        Clients::BuiltIn(built_in) if let Some(dialect) = built_in.dialect() => {
             let mut errors = Vec::new();
             // Only one node may accept writes. The others need time to get the table.
             let arguments = sql_arguments(plan, layout);
             for (node, arguments) in nodes.iter().map(|&node| (&layout.nodes[node], &arguments[node])) {
                 let creating = async {
-                    let mut session = Session::open_with(dialect, node, arguments).await?;
-                    let created = session
-                        .call("create table if not exists kv (name varchar(40) primary key, value text)")
-                        .await;
+                    let mut session = Session::open(dialect, node, arguments).await?;
+                    let created = session.call(dialect.create).await;
                     session.call("select count(*) from kv").await.or(created)
                 };
                 errors.extend(creating.await.err().map(|error| {

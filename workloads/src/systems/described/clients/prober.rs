@@ -23,7 +23,7 @@ use crate::systems::outcome::excerpt;
 use crate::systems::{Layout, NodeLayout, transcript};
 
 /// The result of a probe.
-pub(crate) type Probed = Result<Response, Failure>;
+pub(crate) type Probed = Result<Response, ProbeError>;
 
 pub(crate) struct Response {
     /// The request, for messages.
@@ -33,7 +33,7 @@ pub(crate) struct Response {
 }
 
 /// Why a probe did not succeed, as a sentence.
-pub(crate) enum Failure {
+pub(crate) enum ProbeError {
     NoResponse(String),
     Refused(String),
     /// The response is JSON with more than [`Prober::values_max`] values, and was not parsed.
@@ -64,11 +64,11 @@ impl fmt::Display for Response {
     }
 }
 
-impl From<Failure> for String {
-    fn from(failure: Failure) -> String {
+impl From<ProbeError> for String {
+    fn from(failure: ProbeError) -> String {
         match failure {
-            Failure::NoResponse(sentence) | Failure::Refused(sentence) => sentence,
-            Failure::TooLarge => "the response has too many values".into(),
+            ProbeError::NoResponse(sentence) | ProbeError::Refused(sentence) => sentence,
+            ProbeError::TooLarge => "the response has too many values".into(),
         }
     }
 }
@@ -127,7 +127,7 @@ impl Prober {
         let response =
             Prober::new(&self.plan, &self.layout, asked).send_once(earlier, subject, &fill).await?;
         let found = value.value(&response.variables);
-        let found = shown(&found.map_err(|error| Failure::Refused(format!("{response}, and {error}")))?);
+        let found = shown(&found.map_err(|error| ProbeError::Refused(format!("{response}, and {error}")))?);
         let fill: Fill = Arc::new(move |text| fill(text).replace("{looked-up}", &found));
         self.send_once(probe, subject, &fill).await
     }
@@ -141,20 +141,20 @@ impl Prober {
             Transport::Message(body) => filled(body, &**fill).to_string(),
         };
         self.check_kept(probe, fill)
-            .map_err(|error| Failure::NoResponse(format!("`{probe}` was not sent: {error}")))?;
+            .map_err(|error| ProbeError::NoResponse(format!("`{probe}` was not sent: {error}")))?;
         let limit = probe.timeout.map_or(Duration::MAX, |Time(limit)| limit);
         let Returned { headers, is_success, code, text, remark } =
             timeout(limit, self.call(&probe.transport, fill))
                 .await
                 .unwrap_or_else(|_| Err(format!("its `timeout` of {limit:?} is over")))
                 .map_err(|error| {
-                    Failure::NoResponse(format!("`{}` got no answer: {error}", excerpt(&request)))
+                    ProbeError::NoResponse(format!("`{}` got no answer: {error}", excerpt(&request)))
                 })?;
         // Parsed JSON needs about 50 times the memory of its text. A comma stands between any two of its values.
         let has_more =
             |most| text.trim_start().starts_with(['{', '[']) && text.matches(',').nth(most).is_some();
         if self.values_max.is_some_and(has_more) {
-            return Err(Failure::TooLarge);
+            return Err(ProbeError::TooLarge);
         }
         let context = Context { headers: Some(&headers), key: None, fill: Some(Arc::clone(fill)) };
         let variables =
@@ -169,7 +169,7 @@ impl Prober {
             format!(", and `{}` does not hold{}", **ok, if ok.lacks_field(&variables) { why } else { "" })
         });
         let response = Response { request, text: format!("{remark} {text}"), variables };
-        Err(Failure::Refused(format!("{response}{}", expected.unwrap_or_default())))
+        Err(ProbeError::Refused(format!("{response}{}", expected.unwrap_or_default())))
     }
 
     /// An error if a probe needs a value that is not known yet.
@@ -190,7 +190,7 @@ impl Prober {
     fn keep(&self, probe: &Probe, subject: usize, response: Response) -> Probed {
         let mut values = Texts::new();
         for (name, expression) in &probe.keep {
-            let refused = |why| Failure::Refused(format!("{response}, and `keep.{name}` fails: {why}"));
+            let refused = |why| ProbeError::Refused(format!("{response}, and `keep.{name}` fails: {why}"));
             match expression.value(&response.variables).map_err(refused)? {
                 Value::Null => return Err(refused(format!("`{}` is none", **expression))),
                 value => values.insert(name.clone(), shown(&value)),

@@ -7,7 +7,7 @@ use rafture_checker::samples::Sample;
 use rafture_checker::trace::Role;
 use tokio::time::{Instant, timeout};
 
-use super::prober::{Failure, Prober};
+use super::prober::{ProbeError, Prober};
 use crate::systems::described::file::probe::Transport;
 use crate::systems::described::file::status::{GROUPS_MAX, Replica};
 use crate::systems::described::file::values::Time;
@@ -86,7 +86,7 @@ impl StatusSampler {
             StatusSource::Log(pattern) => sample(&self.log.read(&pattern.0, self.prober.node())?),
             StatusSource::Probe(probe) => {
                 let response = match self.prober.send(probe, self.prober.number).await {
-                    Err(Failure::TooLarge) => {
+                    Err(ProbeError::TooLarge) => {
                         return Err(refuse(format!("more than {GROUPS_MAX} groups or {VALUES_MAX} values")));
                     }
                     other => other?,

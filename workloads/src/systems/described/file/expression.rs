@@ -89,7 +89,11 @@ pub(crate) struct Context<'a> {
 
 impl Variables {
     pub(crate) fn new(values: impl IntoIterator<Item = (String, Json)>) -> Variables {
-        Variables(Value::from_pairs(values.into_iter().map(|(name, value)| (name, to_value(&value)))))
+        // One copy of the code that builds the map serves all callers.
+        fn of(values: &mut dyn Iterator<Item = (String, Json)>) -> Variables {
+            Variables(Value::from_pairs(values.map(|(name, value)| (name, to_value(&value)))))
+        }
+        of(&mut values.into_iter())
     }
 
     /// The same with the functions `random` and `choice`. The seed decides what they return.

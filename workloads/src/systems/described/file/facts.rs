@@ -49,22 +49,6 @@ impl TryFrom<String> for WithTerm {
 }
 
 impl LogFacts {
-    /// Those of a system that is written in Rust, by its name.
-    pub(crate) fn built_in(system: &str) -> LogFacts {
-        let table = match system {
-            "etcd" => {
-                r"installed-snapshot = '\] restored snapshot \[index'
-                started-from-snapshot = 'recovered (v2 )?store from snapshot|snapshot from WAL record.*snapshot-index.:[1-9]'
-                truncated-log = 'found conflict at index'
-                candidate = 'became candidate at term (?<term>\d+)'"
-            }
-            // The snapshot of a stream has no messages. A node that gets one fetches them from its leader.
-            "nats" => "installed-snapshot = 'Catchup for stream .* complete'",
-            _ => "",
-        };
-        toml::from_str(table).expect("a test reads these tables")
-    }
-
     /// One example of each kind of fact that has a line.
     pub fn kinds(&self) -> impl Iterator<Item = NodeFact> {
         let snapshot = self.installed_snapshot.as_ref().map(|_| NodeFact::InstalledSnapshot);
@@ -136,7 +120,8 @@ mod tests {
             ("nats", "[WRN] Catchup for stream 'a > b' stalled", None),
             ("redis", "7a became candidate at term 12", None),
         ] {
-            assert_eq!(LogFacts::built_in(system).read(line), fact, "{line}");
+            let system = crate::systems::named(system).expect("a system");
+            assert_eq!(system.profile().log_facts.read(line), fact, "{line}");
         }
     }
 

@@ -20,6 +20,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::systems::AdminCommand;
+use crate::systems::built_in::BuiltIn;
 use crate::systems::guarantees::GivesUp;
 use crate::systems::package::Recipe;
 use crate::systems::rafture::Dialect;
@@ -39,6 +40,8 @@ use workload::WorkloadDescription;
 pub(crate) struct Description {
     /// The plan requires it.
     pub(crate) client: Option<Speaks>,
+    /// The built-in client also takes the status and the samples of nodes.
+    pub(crate) built_in_status: bool,
     pub(crate) node: Node,
     /// A path that answers with success as soon as the node is ready.
     pub(crate) ready: Option<String>,
@@ -67,12 +70,20 @@ pub(crate) struct Description {
     pub(crate) avoid_faults: Vec<String>,
     /// The numbers of nodes that a campaign may draw. By default 1 to 7.
     pub(crate) cluster_sizes: Vec<usize>,
+    /// `false` if it does not guarantee to serve, or to keep its data, when any minority fails.
+    pub(crate) safe_failover: Option<bool>,
+    /// The only workload that a campaign draws.
+    pub(crate) campaign_workload: Option<String>,
     /// The usual flags of `rafture run`.
     pub(crate) flags: String,
     /// A command that prints the version.
     pub(crate) version: Vec<String>,
     /// How to get the programs.
     pub(crate) install: Option<String>,
+    /// Where they are without a version. A `*` stands for the highest number.
+    pub(crate) program_folder: Option<String>,
+    /// Further programs and files that nodes need without a version.
+    pub(crate) needs: Vec<String>,
     /// How `NAME@VERSION` installs them.
     pub(crate) package: Option<Recipe>,
     /// The longest one.
@@ -181,9 +192,26 @@ pub(crate) enum Speaks {
     Nats,
     Postgres,
     Mysql,
+    Galera,
+    Sentinel,
 }
 
-/// `[leader]`: the page on which a node says that it leads. It is older than `status.role`.
+impl Speaks {
+    pub(crate) fn built_in(self) -> Option<BuiltIn> {
+        Some(match self {
+            Speaks::Http | Speaks::Resp | Speaks::Exec | Speaks::Grpc => return None,
+            Speaks::Etcd => BuiltIn::Etcd,
+            Speaks::Zookeeper => BuiltIn::Zookeeper,
+            Speaks::Nats => BuiltIn::Nats,
+            Speaks::Postgres => BuiltIn::Postgres,
+            Speaks::Mysql => BuiltIn::Mysql,
+            Speaks::Galera => BuiltIn::Galera,
+            Speaks::Sentinel => BuiltIn::Sentinel,
+        })
+    }
+}
+
+/// `[leader]`: the page on which a node says that it leads. It is a short form of `status.role`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(crate) struct LeaderPage {
@@ -218,23 +246,23 @@ impl Commands {
     }
 
     /// Those that are described.
-    pub(crate) fn described(&self) -> &'static [AdminCommand] {
+    pub(crate) fn described(&self) -> Vec<AdminCommand> {
         use AdminCommand::{Add, Remove, Snapshot, Transfer};
-        // `add` and `remove` come only together.
-        match (self.add.is_some(), self.transfer.is_some(), self.snapshot.is_some()) {
-            (false, false, false) => &[],
-            (false, false, true) => &[Snapshot],
-            (false, true, false) => &[Transfer],
-            (false, true, true) => &[Transfer, Snapshot],
-            (true, false, false) => &[Remove, Add],
-            (true, false, true) => &[Remove, Add, Snapshot],
-            (true, true, false) => &[Remove, Add, Transfer],
-            (true, true, true) => &[Remove, Add, Transfer, Snapshot],
-        }
+        [Remove, Add, Transfer, Snapshot].into_iter().filter(|&command| self.get(command).is_some()).collect()
     }
 }
 
 impl Description {
+    /// The built-in client, if it has one.
+    pub(crate) fn built_in(&self) -> Option<BuiltIn> {
+        self.client?.built_in()
+    }
+
+    /// The same with `built-in-status`.
+    pub(crate) fn status_client(&self) -> Option<BuiltIn> {
+        self.built_in().filter(|_| self.built_in_status)
+    }
+
     /// The name of the table that has the requests for operations.
     pub(crate) fn table(&self) -> &'static str {
         if self.client == Some(Speaks::Grpc) { "grpc" } else { "http" }
@@ -278,7 +306,11 @@ impl Description {
         self.setups().flat_map(|setup| {
             let words = setup.command.iter().flat_map(|words| words.then.iter().chain(&words.otherwise));
             let before = setup.before_node.iter().flat_map(|step| &step.command);
-            words.chain(setup.environment.values()).chain(setup.files.values()).chain(before)
+            words
+                .chain(setup.environment.values())
+                .chain(setup.files.values())
+                .chain(before)
+                .chain(&self.node.setup)
         })
     }
 

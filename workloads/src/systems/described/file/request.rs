@@ -138,7 +138,7 @@ impl Request {
 
 /// Whether the operation consists of micro-operations, such as `[["r", "k1", null]]`, and its response repeats them.
 pub(crate) fn is_transaction(operation: &Operation) -> bool {
-    operation.value[0].is_array() && !["send", "poll"].contains(&operation.f)
+    operation.value[0].is_array() && !["send", "poll"].contains(&&*operation.f)
 }
 
 /// Whether the history needs something from the response.
@@ -146,7 +146,7 @@ pub(crate) fn has_result(operation: &Operation) -> bool {
     let returns = |step: &Step| matches!(step.access, Access::Pop | Access::Acquire(_));
     operation.is_read()
         || is_transaction(operation)
-        || ["generate", "send"].contains(&operation.f)
+        || ["generate", "send"].contains(&&*operation.f)
         || operation.steps.iter().any(returns)
 }
 

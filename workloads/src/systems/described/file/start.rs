@@ -16,6 +16,8 @@ pub(crate) struct Node {
     pub(crate) environment: Texts,
     /// Files in the folder of the node.
     pub(crate) files: Texts,
+    /// A shell script that runs before the program, at every start.
+    pub(crate) setup: Option<String>,
     /// How one node is named in `{members}` and `{others}`.
     pub(crate) member: Option<String>,
     pub(crate) separator: Option<String>,

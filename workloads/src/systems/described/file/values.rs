@@ -24,9 +24,26 @@ impl<T> Default for InOrder<T> {
 
 impl<'d, T: Deserialize<'d>> Deserialize<'d> for InOrder<T> {
     fn deserialize<D: Deserializer<'d>>(tables: D) -> Result<InOrder<T>, D::Error> {
-        let mut all = Vec::from_iter(BTreeMap::<toml::Spanned<String>, T>::deserialize(tables)?);
-        all.sort_by_key(|(name, _)| name.span().start);
-        Ok(InOrder(all.into_iter().map(|(name, table)| (name.into_inner(), table)).collect()))
+        // A `BTreeMap` and a sort would be compiled again for each kind of table.
+        struct Tables<T>(PhantomData<T>);
+        impl<'d, T: Deserialize<'d>> Visitor<'d> for Tables<T> {
+            type Value = InOrder<T>;
+
+            fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+                out.write_str("a map")
+            }
+
+            fn visit_map<M: MapAccess<'d>>(self, mut tables: M) -> Result<InOrder<T>, M::Error> {
+                let (mut all, mut starts) = (Vec::new(), Vec::new());
+                while let Some((name, table)) = tables.next_entry::<toml::Spanned<String>, T>()? {
+                    let place = starts.partition_point(|&start| start < name.span().start);
+                    starts.insert(place, name.span().start);
+                    all.insert(place, (name.into_inner(), table));
+                }
+                Ok(InOrder(all))
+            }
+        }
+        tables.deserialize_map(Tables(PhantomData))
     }
 }
 

@@ -30,7 +30,7 @@ use super::file::expression::{Expression, shown};
 use super::file::status::{GROUPS_MAX, Replica};
 use super::health::Health;
 use super::plan::Plan;
-use super::system::Description;
+use super::system::Described;
 use crate::recorder::Clock;
 use crate::systems::{Layout, System};
 pub use aim::{Choice, Subject};
@@ -70,7 +70,7 @@ impl Outline {
     /// For a cluster with this number of nodes. A system without kinds and groups has one too.
     pub fn of(system: &dyn System, nodes: usize) -> Outline {
         let all = Vec::from_iter(0..nodes);
-        let Some(Description(plan, _)) = system.as_description().filter(|one| one.0.file.has_parts()) else {
+        let Some(Described { plan, .. }) = system.described().filter(|one| one.plan.file.has_parts()) else {
             return Outline { tested: all.clone(), client_nodes: all, parts: nodes, ..Outline::default() };
         };
         let (file, data) = (&plan.file, plan.file.data_setup());
@@ -186,8 +186,8 @@ impl fmt::Debug for Groups {
 impl Groups {
     /// `None` if the cluster is one group of equal nodes.
     pub fn of(system: &dyn System, layout: &Arc<Layout>, clock: Clock) -> Option<Groups> {
-        let Description(plan, health) = system.as_description().filter(|one| one.0.file.has_parts())?;
-        Some(Groups::new(plan, health, layout, clock))
+        let Described { plan, health, .. } = system.described().filter(|one| one.plan.file.has_parts())?;
+        Some(Groups::new(Arc::clone(plan), Arc::clone(health), layout, clock))
     }
 
     fn new(plan: Arc<Plan>, health: Arc<Health>, layout: &Arc<Layout>, clock: Clock) -> Groups {

@@ -58,25 +58,20 @@ fn is_possible<'v>(action: &Action, variables: impl FnOnce() -> &'v Variables) -
 }
 
 /// A final operation. No client has drawn it, so only its key is known.
-pub(super) fn last_operation(
-    workload: &OwnWorkload,
-    f: &'static str,
-    action: &Action,
-    key: &str,
-) -> Operation {
+pub(super) fn last_operation(workload: &OwnWorkload, f: &str, action: &Action, key: &str) -> Operation {
     let variables = Variables::new(of_key(key));
     operation(workload, (f, action), key, || &variables)
 }
 
 fn operation<'v>(
     workload: &OwnWorkload,
-    (f, action): (&'static str, &Action),
+    (f, action): (&str, &Action),
     key: &str,
     variables: impl FnOnce() -> &'v Variables,
 ) -> Operation {
     let value = action.value.as_ref().map_or(Ok(Value::Null), |value| value.value(variables()));
     let value = value.inspect_err(|error| workload.note_mistake(f, "value", error)).unwrap_or_default();
-    Operation::of(f, key, value, if action.writes { Access::Write(0) } else { Access::Read })
+    Operation::of(f.to_owned(), key, value, if action.writes { Access::Write(0) } else { Access::Read })
 }
 
 /// The variables that a client has for a key.
@@ -94,7 +89,10 @@ impl OwnWorkload {
     /// The kinds of operations that are sent only if a client draws them.
     pub(crate) fn drawn_kinds(&self) -> impl Iterator<Item = Kind> {
         let drawn = self.actions().filter(|(_, action)| !action.is_final);
-        drawn.map(|(f, action)| Kind { f, effect: if action.writes { Effect::Write } else { Effect::Read } })
+        drawn.map(|(f, action)| Kind {
+            f: f.to_owned().into(),
+            effect: if action.writes { Effect::Write } else { Effect::Read },
+        })
     }
 }
 
@@ -156,7 +154,7 @@ impl Generator for OwnGenerator {
         let (f, _) = self.workload.actions().next().expect("the plan has an operation");
         let error = format!("client {} can draw no operation, because no `if` holds", self.choose.client());
         self.workload.note_mistake(f, "if", &error);
-        Operation::of(f, self.key(), Value::Null, Access::Read)
+        Operation::of(f.to_owned(), self.key(), Value::Null, Access::Read)
     }
 
     fn learn(&mut self, operation: &Operation, completion: &Completion) {
@@ -172,7 +170,7 @@ impl Generator for OwnGenerator {
             for (name, kept) in &action.keep {
                 let note = |error: &String| {
                     let error = format!("{error}; the result was {}", super::rules::shown(result));
-                    self.workload.note_mistake(operation.f, &format!("keep.{name}"), &error);
+                    self.workload.note_mistake(&operation.f, &format!("keep.{name}"), &error);
                 };
                 changes.push((name, kept.value(&variables).inspect_err(note).unwrap_or_default()));
             }

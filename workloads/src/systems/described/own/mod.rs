@@ -13,8 +13,7 @@ mod generator;
 pub(super) mod requests;
 mod rules;
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use rafture_checker::models::ModelKind;
 
@@ -22,10 +21,10 @@ use super::clients::inferred_leader::Accepting;
 pub use super::file::workload::Program;
 use super::file::workload::{Action, WorkloadDescription};
 use super::plan::{Clients, Plan};
-use super::system::leaked;
+use super::system::Described;
 use crate::operation::{Completion, Operation};
 use crate::service::is_service;
-use crate::systems::{Client, Layout, Route, System};
+use crate::systems::{Client, Layout, Route};
 use crate::workload::{self, Chooser, Generator, Workload};
 pub(super) use generator::{OF_DRAW, OF_RESULT, is_drawn_first};
 pub(super) use rules::OF_RULE;
@@ -37,9 +36,6 @@ pub struct OwnWorkload {
     plan: Arc<Plan>,
     /// Its place among the workloads of the file.
     number: usize,
-    name: &'static str,
-    /// The names of its operations, in the order of the file.
-    names: &'static [&'static str],
     accepting: Accepting,
 }
 
@@ -52,39 +48,36 @@ pub enum OwnModel<'a> {
     Program(&'a Program),
 }
 
-/// Those of a system, in the order of its file.
-pub fn all(system: &dyn System) -> Vec<OwnWorkload> {
-    static KEPT: Mutex<BTreeMap<Vec<&str>, &[&str]>> = Mutex::new(BTreeMap::new());
-    let Some(super::Description(plan, health)) = system.as_description() else { return Vec::new() };
-    let workloads = plan.file.workloads.0.iter().enumerate().map(|(number, (name, own))| {
-        let names = Vec::from_iter(own.operations.0.iter().map(|(name, _)| leaked(name)));
-        let mut kept = KEPT.lock().expect("no panic with the lock");
-        let names = *kept.entry(names.clone()).or_insert_with(|| names.leak());
-        let (plan, accepting) = (Arc::clone(&plan), health.accepting.clone());
-        OwnWorkload { plan, number, name: leaked(name), names, accepting }
-    });
-    workloads.collect()
-}
+impl Described {
+    /// The workloads that it defines, in the order of its file.
+    pub fn workloads(&self) -> Vec<OwnWorkload> {
+        let workload = |number| OwnWorkload {
+            plan: Arc::clone(&self.plan),
+            number,
+            accepting: self.health.accepting.clone(),
+        };
+        (0..self.plan.file.workloads.0.len()).map(workload).collect()
+    }
 
-/// Whether a built-in workload may run without being asked for by name. Beside own workloads, the description must offer it: a request
-/// of theirs may mean something else, and a client process may know nothing but them.
-pub(in crate::systems) fn offers(system: &dyn System, built_in: &dyn Workload) -> bool {
-    let Some(plan) = super::system::plan_of(system).filter(|plan| !plan.file.workloads.0.is_empty()) else {
-        return true;
-    };
-    let is_own = |f: &&str| plan.file.workloads.0.iter().any(|(_, own)| own.action(f).is_some());
-    let is_usual = plan.file.flags.split([' ', ',', '=']).any(|word| word == built_in.name());
-    is_usual
-        || match &plan.clients {
-            Clients::Http(_) => !built_in.operations().iter().any(is_own),
-            Clients::Exec { operations, .. } => operations.is_some(),
-            Clients::Resp(_) | Clients::BuiltIn(_) | Clients::Sql(_) => true,
-        }
-}
+    /// Whether it also has built-in workloads.
+    pub fn has_built_in_workloads(&self) -> bool {
+        crate::systems::supported_workloads(self).len() > self.plan.file.workloads.0.len()
+    }
 
-/// Whether a system also has built-in workloads.
-pub fn has_built_in(system: &dyn System) -> bool {
-    crate::systems::supported_workloads(system).len() > all(system).len()
+    /// Whether a built-in workload may run without being asked for by name. Beside own workloads, the description must offer it: a request
+    /// of theirs may mean something else, and a client process may know nothing but them.
+    pub(in crate::systems) fn offers(&self, built_in: &dyn Workload) -> bool {
+        let (file, clients) = (&self.plan.file, &self.plan.clients);
+        let is_own = |f: &&str| file.workloads.0.iter().any(|(_, own)| own.action(f).is_some());
+        let is_usual = file.flags.split([' ', ',', '=']).any(|word| word == built_in.name());
+        file.workloads.0.is_empty()
+            || is_usual
+            || match clients {
+                Clients::Http(_) => !built_in.operations().iter().any(is_own),
+                Clients::Exec { operations, .. } => operations.is_some(),
+                Clients::Resp(_) | Clients::BuiltIn(_) => true,
+            }
+    }
 }
 
 impl OwnWorkload {
@@ -92,13 +85,13 @@ impl OwnWorkload {
         &self.plan.file.workloads.0[self.number].1
     }
 
-    fn actions(&self) -> impl Iterator<Item = (&'static str, &Action)> + Clone {
-        self.names.iter().copied().zip(self.described().operations.0.iter().map(|(_, action)| action))
+    fn actions(&self) -> impl Iterator<Item = (&str, &Action)> + Clone {
+        self.described().operations.0.iter().map(|(name, action)| (&**name, action))
     }
 
     /// The kind of an operation that this workload has drawn.
     pub(super) fn action(&self, operation: &Operation) -> &Action {
-        self.described().action(operation.f).expect("the workload has drawn it")
+        self.described().action(&operation.f).expect("the workload has drawn it")
     }
 
     /// What `model` names.
@@ -126,7 +119,7 @@ impl OwnWorkload {
     }
 
     /// The operations that change nothing.
-    pub fn reads(&self) -> Vec<&'static str> {
+    pub fn reads(&self) -> Vec<&str> {
         self.actions().filter(|(_, action)| !action.writes).map(|(name, _)| name).collect()
     }
 
@@ -147,7 +140,7 @@ impl OwnWorkload {
 
     /// Notes that an expression of an operation has no value. That ends the run, and no further operation is sent.
     fn note_mistake(&self, f: &str, key: &str, error: &str) {
-        let place = format!("workloads.{}.operations.{f}.{key}", self.name);
+        let place = format!("workloads.{}.operations.{f}.{key}", self.name());
         self.plan
             .mistake
             .get_or_init(|| format!("`{place}` is wrong: {error} (hint: see docs/own-workload.md)"));
@@ -155,8 +148,8 @@ impl OwnWorkload {
 }
 
 impl Workload for OwnWorkload {
-    fn name(&self) -> &'static str {
-        self.name
+    fn name(&self) -> &str {
+        &self.plan.file.workloads.0[self.number].0
     }
 
     fn summary(&self) -> &'static str {
@@ -168,8 +161,8 @@ impl Workload for OwnWorkload {
         self.described().model.as_ref().and_then(Program::built_in).unwrap_or(ModelKind::Echo)
     }
 
-    fn operations(&self) -> &'static [&'static str] {
-        self.names
+    fn operations(&self) -> Vec<&str> {
+        self.actions().map(|(name, _)| name).collect()
     }
 
     fn generator(&self, chooser: Chooser) -> Box<dyn Generator> {

@@ -64,7 +64,7 @@ pub(super) struct OwnClient {
 impl OwnWorkload {
     /// Whether a built-in model judges this operation by its argument alone. Then a result can only say that it had no effect.
     pub(in crate::systems::described) fn ignores_result(&self, operation: &Operation) -> bool {
-        matches!(self.own_model(), Some(OwnModel::BuiltIn(_))) && WITHOUT_RESULT.contains(&operation.f)
+        matches!(self.own_model(), Some(OwnModel::BuiltIn(_))) && WITHOUT_RESULT.contains(&&*operation.f)
     }
 
     /// The outcome of an operation that the server has answered with `result`.
@@ -82,7 +82,7 @@ impl OwnWorkload {
             Ok(false) => Completion::Ok(result),
             Err(error) => {
                 let error = format!("{error}; the result was {}", rules::shown(&result));
-                self.note_mistake(operation.f, "declined", &error);
+                self.note_mistake(&operation.f, "declined", &error);
                 Completion::Info(error.into())
             }
         }

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use rafture_checker::failure::{Failure, FailureOperation, shortened};
 use rafture_checker::history::{Datum, History, Operation, Outcome};
+use rafture_checker::sorting::SharedSort;
 use serde_json::Value;
 
 use super::OwnWorkload;
@@ -102,7 +103,7 @@ impl<'a> Judge<'a> {
         };
         let begun = self.applied(evaluate).collect::<Result<Vec<_>, String>>()?;
         let mut ended = Vec::from_iter(begun.iter().filter_map(|(one, found)| Some((*one, found.as_ref()?))));
-        ended.sort_by_key(|(one, _)| one.completed_at());
+        ended.order_by_key(|(one, _)| one.completed_at());
         let (mut ended, mut greatest) = (ended.into_iter().peekable(), HashMap::new());
         let object = |one: &Operation| if self.rule.across_keys { Datum::NULL } else { one.key };
         let mut ruling =

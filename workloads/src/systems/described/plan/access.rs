@@ -13,7 +13,7 @@ use crate::systems::described::file::expression::shown;
 use crate::systems::described::file::values::{Texts, filled};
 use crate::systems::described::file::{Description, OptionDescription};
 use crate::systems::value_sizes::{self, ValueSizes};
-use crate::systems::{Layout, NodeLayout};
+use crate::systems::{Layout, NodeLayout, Options};
 
 #[derive(Debug, Default)]
 pub(super) struct Access {
@@ -58,12 +58,13 @@ impl Plan {
         all.collect()
     }
 
+    /// The same as texts.
+    pub(crate) fn options_by_name(&self) -> Options {
+        self.options().into_iter().map(|(name, value)| (name.into(), shown(value))).collect()
+    }
+
     pub(in crate::systems) fn value_sizes(&self) -> ValueSizes {
-        self.access()
-            .options
-            .get(value_sizes::OPTION.name)
-            .map(|value| ValueSizes::named(value))
-            .unwrap_or_default()
+        ValueSizes::of(&self.access().options)
     }
 
     /// Keeps values for one node, or for all.
@@ -129,11 +130,10 @@ pub(super) fn has_value(text: &str, name: &str) -> bool {
 
 /// Adds the option for the sizes of values, if a request has a place for their padding.
 pub(super) fn add_value_sizes(file: &mut Description) {
-    let option = value_sizes::OPTION;
     if file.http.values().any(|request| request.body.contains(value_sizes::PLACEHOLDER)) {
-        file.options.entry(option.name.into()).or_insert_with(|| OptionDescription {
-            values: option.values.iter().copied().map(Value::from).collect(),
-            summary: option.summary.into(),
+        file.options.entry(value_sizes::NAME.into()).or_insert_with(|| OptionDescription {
+            values: value_sizes::VALUES.map(Value::from).into(),
+            summary: value_sizes::SUMMARY.into(),
             gives_up: BTreeMap::new(),
         });
     }

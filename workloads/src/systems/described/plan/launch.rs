@@ -9,6 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::{Plan, logs};
+use crate::systems::built_in::BuiltIn;
 use crate::systems::described::file::expression::{Variables, shown};
 use crate::systems::described::file::kinds::Setup;
 use crate::systems::described::file::probe::Probe;
@@ -100,6 +101,7 @@ impl Plan {
         {
             launch.setup += &logs::start_script(folder);
         }
+        launch.setup.extend(self.file.node.setup.iter().map(fill));
         launch
     }
 
@@ -111,7 +113,7 @@ impl Plan {
             path if program.contains('/') => !path.is_file(),
             name => find_program(name).is_none(),
         };
-        if let super::Clients::Sql(dialect) = self.clients
+        if let Some(dialect) = self.file.built_in().and_then(BuiltIn::dialect)
             && let Some(missing) = dialect.missing_client()
         {
             return Some(missing);
@@ -119,7 +121,11 @@ impl Plan {
         let of_probes = self.file.probes().map(|(_, probe)| probe.program());
         let programs =
             self.file.setups().map(Setup::program).chain([self.client_command().first()]).chain(of_probes);
-        let Some(program) = programs.flatten().find(is_missing) else { return self.missing_jars() };
+        let Some(program) = programs.flatten().find(is_missing) else {
+            let Some(missing) = self.file.needs.iter().find(is_missing) else { return self.missing_jars() };
+            let hint = self.file.install.as_deref().unwrap_or("install it");
+            return Some(format!("there is no `{missing}` (hint: {hint})"));
+        };
         Some(match &self.file.install {
             Some(hint) => format!("there is no program `{program}` (hint: {hint})"),
             None if self.file.package.as_ref().is_some_and(|recipe| recipe.program == *program) => {

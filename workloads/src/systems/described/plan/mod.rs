@@ -1,6 +1,6 @@
 //! What a description means. Its keys are checked and combined once, before anything starts.
 //!
-//! Releases have added several ways to say when a node is ready and which node leads. They all end here as one list of [`Readiness`]
+//! A file has several ways to say when a node is ready and which node leads. They all end here as one list of [`Readiness`]
 //! probes and one [`Leader`], so no other code knows which keys a file has used.
 
 mod access;
@@ -9,10 +9,8 @@ mod launch;
 mod lint;
 pub(super) mod logs;
 mod package;
-mod parts_lint;
 mod placeholders;
 mod schemas;
-mod workloads_lint;
 
 use std::mem::take;
 use std::path::Path;
@@ -26,10 +24,10 @@ use super::file::probe::{At, Probe};
 use super::file::request::Requests;
 use super::file::{Commands, Description, LeaderPage, Speaks};
 use super::secrets;
+use crate::systems::built_in::BuiltIn;
 use crate::systems::client_process::Processes;
 use crate::systems::package::Package;
 use crate::systems::rafture::Dialect;
-use crate::systems::{System, etcd, galera, nats, postgres, sql, zookeeper};
 pub(super) use launch::variable;
 use lint::located;
 
@@ -72,39 +70,6 @@ pub(crate) enum Clients {
         operations: Option<Vec<String>>,
     },
     BuiltIn(BuiltIn),
-    Sql(&'static sql::Dialect),
-}
-
-/// A system that is written in Rust, and lends its clients and its status to the description.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum BuiltIn {
-    Etcd,
-    Zookeeper,
-    Nats,
-}
-
-impl BuiltIn {
-    fn of(speaks: Speaks) -> Option<BuiltIn> {
-        match speaks {
-            Speaks::Etcd => Some(BuiltIn::Etcd),
-            Speaks::Zookeeper => Some(BuiltIn::Zookeeper),
-            Speaks::Nats => Some(BuiltIn::Nats),
-            _ => None,
-        }
-    }
-
-    pub(crate) fn system(self) -> Box<dyn System> {
-        match self {
-            BuiltIn::Etcd => Box::new(etcd::new()),
-            BuiltIn::Nats => Box::new(nats::new()),
-            BuiltIn::Zookeeper => {
-                let mut system = zookeeper::new();
-                // The protocol promises linearizability for no other read.
-                system.set_option("read", "write");
-                Box::new(system)
-            }
-        }
-    }
 }
 
 /// Where the status of a node comes from.
@@ -179,7 +144,13 @@ impl Plan {
                 Leader::Role
             }
             Some(page) => Leader::Page(page),
-            None if BuiltIn::of(speaks).is_some() && file.groups.0.is_empty() => Leader::BuiltIn,
+            None if file.built_in_status => Leader::BuiltIn,
+            // A database may have other users and roles than those that the built-in status knows.
+            None if speaks.built_in().is_some_and(|one| one.dialect().is_none())
+                && file.groups.0.is_empty() =>
+            {
+                Leader::BuiltIn
+            }
             None => Leader::Inferred,
         };
         let warnings = lint::check(&mut file, &leader, text)?;
@@ -216,11 +187,7 @@ impl Plan {
                 local_command: take(&mut file.local_exec),
                 operations: file.operations.take(),
             },
-            Speaks::Postgres => Clients::Sql(&postgres::DIALECT),
-            Speaks::Mysql => Clients::Sql(&galera::SERIALIZABLE),
-            Speaks::Etcd | Speaks::Zookeeper | Speaks::Nats => {
-                Clients::BuiltIn(BuiltIn::of(speaks).expect("it is one"))
-            }
+            _ => Clients::BuiltIn(speaks.built_in().expect("all others are built in")),
         };
         let readiness = readiness(&file, speaks, &leader);
         Ok(Plan {
@@ -279,6 +246,13 @@ impl Plan {
                 CheckQuorum,
             ]);
         }
+        if let Some(built_in) = self.file.status_client() {
+            // The file can only turn off more, or turn on what it names.
+            let (own, asked) = (built_in.promises(&self.options_by_name()), Vec::from_iter(promises.asked()));
+            let turned_off = Promise::ALL.iter().map(|&(promise, _)| promise);
+            let turned_off = turned_off.filter(|&one| Promises::default().has(one) && !promises.has(one));
+            promises = own.without(&Vec::from_iter(turned_off)).with(&asked);
+        }
         if self.has_status_in_log(table) {
             // A line is from one moment, but that moment may be long ago. These checks need to know how a node is now.
             promises =
@@ -309,14 +283,17 @@ fn required(file: &Description) -> Result<Speaks, &'static str> {
 }
 
 fn readiness(file: &Description, speaks: Speaks, leader: &Leader) -> Vec<Readiness> {
+    if let Some(built_in) = file.status_client() {
+        return vec![Readiness::BuiltIn(built_in)];
+    }
     let has_status = file.status_probe().is_some();
     let has_page = matches!(leader, Leader::Page(_));
     let speaks_http = speaks == Speaks::Http || file.ready.is_some();
     let mut probes = Vec::from_iter(has_status.then_some(Readiness::Status));
-    // A status probe replaces `ready`. But the page of `[leader]` has always been read after `ready`, and replaces the request of etcd.
+    // A status probe replaces `ready`. But the page of `[leader]` is read after `ready`, and replaces the request of etcd.
     probes.extend((has_page || speaks_http && !has_status).then_some(Readiness::Http));
     let needs_own_status = matches!(leader, Leader::BuiltIn) || speaks == Speaks::Etcd && !has_page;
-    probes.extend(BuiltIn::of(speaks).filter(|_| needs_own_status).map(Readiness::BuiltIn));
+    probes.extend(speaks.built_in().filter(|_| needs_own_status).map(Readiness::BuiltIn));
     if probes.is_empty() { vec![Readiness::Tcp] } else { probes }
 }
 
@@ -338,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn the_keys_of_all_releases_become_readiness_probes_and_one_leader() {
+    fn the_keys_become_readiness_probes_and_one_leader() {
         use Readiness::{Http, Status, Tcp};
         const ETCD: Readiness = Readiness::BuiltIn(BuiltIn::Etcd);
         let (ready, start, page) =
@@ -356,6 +333,8 @@ mod tests {
             ("etcd", &[page], &[Http], "Page"),
             ("etcd", &[ready, role], &[Status, ETCD], "Role"),
             ("zookeeper", &[role], &[Status], "Role"),
+            ("postgres", &[], &[Tcp], "Inferred"),
+            ("galera", &[start, "built-in-status = true"], &[Readiness::BuiltIn(BuiltIn::Galera)], "BuiltIn"),
         ] {
             let common = "node.command = ['a']\nexec = ['b']\nhttp.read.path = '/'";
             let plan = described(&format!("client = '{client}'\n{common}\n{}", keys.join("\n")));

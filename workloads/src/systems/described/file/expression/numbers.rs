@@ -9,6 +9,7 @@ use std::sync::LazyLock;
 
 use minijinja::value::{Kwargs, Rest, ValueKind};
 use minijinja::{Environment, Error, ErrorKind, Expression, State, Value, filters, tests};
+use rafture_checker::sorting::SharedSort;
 
 use super::LANGUAGE;
 use crate::decimal::Decimal;
@@ -207,7 +208,7 @@ fn by_number(all: &Value, options: &Kwargs) -> Result<Option<Vec<Value>>, Error>
     match numbers.collect::<Option<Vec<_>>>() {
         Some(numbers) if keys.iter().flatten().any(|part| part.as_str().is_some()) => {
             let mut sorted = Vec::from_iter(numbers.into_iter().zip(all));
-            sorted.sort_by(|one, other| one.0.cmp(&other.0));
+            sorted.order_by(|one, other| one.0.cmp(&other.0));
             Ok(Some(sorted.into_iter().map(|(_, item)| item).collect()))
         }
         Some(_) => Ok(None),

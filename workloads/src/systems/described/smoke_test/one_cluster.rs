@@ -6,14 +6,14 @@ use std::sync::Arc;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::{ATTEMPT, Finding, Trial};
+use super::{ATTEMPT, PartResult, SmokeTest};
 use crate::operation::Completion;
 use crate::systems::{Layout, Leadership, Route, Sampler, System, statuses};
 use crate::workload::{self, Workload};
 
-impl Trial {
+impl SmokeTest {
     /// Proves that the nodes form one cluster: they have one leader, and a write at one node can be read through each other one.
-    pub async fn cluster(&self, layout: &Arc<Layout>, workload: &dyn Workload) -> Finding {
+    pub async fn cluster(&self, layout: &Arc<Layout>, workload: &dyn Workload) -> PartResult {
         // Only the checker of an own workload knows what its reads must return.
         let sample = if workload.as_own().is_some() { Vec::new() } else { workload::sample(workload) };
         let pair = sample.iter().filter(|one| !one.is_read() && one.f != "cas").find_map(|write| {
@@ -28,7 +28,7 @@ impl Trial {
         if let Some((write, _)) = pair {
             send(first, write).await;
         }
-        let mut agreement = Finding::of("one cluster", async || self.one_leader(layout).await).await;
+        let mut agreement = PartResult::of("one cluster", async || self.one_leader(layout).await).await;
         let others = serving.into_iter().filter(|&node| node != first);
         for (node, (_, read)) in others.zip(pair.into_iter().cycle()) {
             let [name, first_name] = [node, first].map(|node| &layout.nodes[node].name);
@@ -46,7 +46,8 @@ impl Trial {
                 }
             };
             if agreement.understood.is_ok() {
-                agreement = Finding::within(self.deadline() - Instant::now(), "one cluster", compare).await;
+                agreement =
+                    PartResult::within(self.deadline() - Instant::now(), "one cluster", compare).await;
             }
         }
         let hint = |why| {
@@ -55,13 +56,13 @@ impl Trial {
             )
         };
         let transcript = if agreement.understood.is_ok() { Vec::new() } else { agreement.transcript };
-        Finding::with(agreement.part, agreement.understood.map_err(hint), transcript)
+        PartResult::with(agreement.part, agreement.understood.map_err(hint), transcript)
     }
 
     async fn one_leader(&self, layout: &Arc<Layout>) -> Result<String, String> {
         if !self.0.plan.file.groups.0.is_empty() {
             return Ok("each group has a leader".into());
-        } else if self.0.leadership() != Leadership::Reported {
+        } else if self.0.profile().leadership != Leadership::Reported {
             return Ok("not tested: that needs `status.role`, or a workload with the operation `read`".into());
         }
         let all = statuses(&*self.0, layout, ATTEMPT).await;

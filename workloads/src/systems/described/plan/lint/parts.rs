@@ -1,8 +1,9 @@
-//! The mistakes that `[kinds]` and `[groups]` can have. [`super::lint`] has those of all other keys.
+//! The mistakes that `[kinds]` and `[groups]` can have.
 
-use super::Leader;
-use super::launch::variable;
-use super::lint::{Lint, is_word};
+use super::super::Leader;
+use super::super::launch::variable;
+use super::Lint;
+use super::names::is_word;
 use crate::systems::described::file::Description;
 use crate::systems::described::file::expression::Expression;
 use crate::systems::described::file::kinds::Kind;

@@ -1,8 +1,9 @@
-//! The mistakes that `[workloads]` can have. [`super::lint`] has those of all other keys.
+//! The mistakes that `[workloads]` can have.
 
 use std::collections::BTreeSet;
 
-use super::lint::{Lint, is_word};
+use super::Lint;
+use super::names::is_word;
 use crate::systems::described::file::expression::Expression;
 use crate::systems::described::file::workload::{Action, Rule, WorkloadDescription};
 use crate::systems::described::file::{Description, Speaks};

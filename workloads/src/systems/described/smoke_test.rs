@@ -25,16 +25,15 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// How long it has for one attempt.
 const ATTEMPT: Duration = Duration::from_secs(3);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// A finding shows this many of the last requests and answers.
+/// A result shows this many of the last requests and answers.
 const LINES_MAX: usize = 6;
 
-/// A description on trial.
-pub struct Trial(Arc<Described>);
+/// The description that `rafture doctor` tries.
+pub struct SmokeTest(Arc<Described>);
 
 /// What one part has shown.
 #[derive(Debug)]
-#[non_exhaustive]
-pub struct Finding {
+pub struct PartResult {
     /// The name of the part.
     pub part: String,
     /// Requests, which begin with `>`, and answers, which begin with `<`.
@@ -43,19 +42,19 @@ pub struct Finding {
     pub understood: Result<String, String>,
 }
 
-impl Finding {
+impl PartResult {
     /// One without requests.
-    pub fn new(part: impl Into<String>, understood: Result<String, String>) -> Finding {
-        Finding { part: part.into(), transcript: Vec::new(), understood }
+    pub fn new(part: impl Into<String>, understood: Result<String, String>) -> PartResult {
+        PartResult { part: part.into(), transcript: Vec::new(), understood }
     }
 
-    /// Repeats an attempt until it succeeds, or a healthy cluster has had enough time. The finding is that of the last attempt,
+    /// Repeats an attempt until it succeeds, or a healthy cluster has had enough time. The result is that of the last attempt,
     /// and also has the first error: a request that works only once gets another one later.
     pub async fn of(
         part: impl Into<String>,
         attempt: impl AsyncFnMut() -> Result<String, String>,
-    ) -> Finding {
-        Finding::within(ATTEMPT, part, attempt).await
+    ) -> PartResult {
+        PartResult::within(ATTEMPT, part, attempt).await
     }
 
     /// The same with another time for each attempt.
@@ -63,7 +62,7 @@ impl Finding {
         limit: Duration,
         part: impl Into<String>,
         mut attempt: impl AsyncFnMut() -> Result<String, String>,
-    ) -> Finding {
+    ) -> PartResult {
         let (deadline, mut first) = (Instant::now() + PATIENCE, None);
         loop {
             let (understood, transcript) = transcript::of(tokio::time::timeout(limit, attempt())).await;
@@ -73,7 +72,7 @@ impl Finding {
                 first => format!("{first}; in the end: {error}"),
             });
             if understood.is_ok() || Instant::now() > deadline {
-                return Finding::with(part, understood, transcript);
+                return PartResult::with(part, understood, transcript);
             }
             sleep(RETRY_INTERVAL).await;
         }
@@ -83,19 +82,19 @@ impl Finding {
         part: impl Into<String>,
         understood: Result<String, String>,
         mut transcript: Vec<String>,
-    ) -> Finding {
+    ) -> PartResult {
         transcript.drain(..transcript.len().saturating_sub(LINES_MAX));
-        Finding { part: part.into(), transcript, understood }
+        PartResult { part: part.into(), transcript, understood }
     }
 }
 
-impl Trial {
+impl SmokeTest {
     /// The description in this file, or the shipped one with this name.
     ///
     /// # Errors
     /// What is wrong with the file, and where.
-    pub fn new(name: &str) -> Result<Trial, String> {
-        read(name).map(|described| Trial(Arc::new(described)))
+    pub fn new(name: &str) -> Result<SmokeTest, String> {
+        read(name, &Options::new()).map(|described| SmokeTest(Arc::new(described)))
     }
 
     /// The system that it describes.
@@ -104,23 +103,23 @@ impl Trial {
     }
 
     /// Sets the options, which were checked, and lists all that the description has.
-    pub fn options(&self, chosen: &Options) -> Vec<Finding> {
-        let mut findings = Vec::new();
-        for option in self.0.options() {
-            let value = chosen.get(option.name).map_or(option.values[0], String::as_str);
-            self.0.plan.set_option(option.name, value);
+    pub fn options(&self, chosen: &Options) -> Vec<PartResult> {
+        let mut results = Vec::new();
+        for option in &self.0.profile().options {
+            let value = chosen.get(&option.name).unwrap_or(&option.values[0]);
+            self.0.plan.set_option(&option.name, value);
             let line = format!(
                 "{value} now; --option {}={}: {}",
                 option.name,
                 option.values.join("|"),
                 option.summary
             );
-            findings.push(Finding::new(
+            results.push(PartResult::new(
                 format!("option {}", option.name),
                 Ok(line.trim_end_matches(": ").into()),
             ));
         }
-        findings
+        results
     }
 
     /// What a cluster that is starting still lacks.
@@ -143,9 +142,9 @@ impl Trial {
     }
 
     /// The values that the steps have kept for the first node.
-    pub fn kept(&self, layout: &Layout) -> Vec<Finding> {
+    pub fn kept(&self, layout: &Layout) -> Vec<PartResult> {
         let kept = self.0.plan.kept(&layout.nodes[0]).into_iter();
-        kept.map(|(name, value)| Finding::new(format!("kept {{{name}}}"), Ok(excerpt(&value)))).collect()
+        kept.map(|(name, value)| PartResult::new(format!("kept {{{name}}}"), Ok(excerpt(&value)))).collect()
     }
 
     /// Applies, proves and undoes a fault of the description.
@@ -153,7 +152,7 @@ impl Trial {
         operator: &Operator,
         fault: &DescribedFault,
         (node, group): (usize, Option<&Subject>),
-        mut show: impl FnMut(Finding),
+        mut show: impl FnMut(PartResult),
     ) {
         let name = &fault.name;
         let send = async |step| operator.execute(name, step, node, group).await;
@@ -170,11 +169,11 @@ impl Trial {
         let holds_before = fault.proof.is_some() && send(FaultStep::Prove).await.is_ok();
         let applied = repeat(FaultStep::Apply).await;
         let is_applied = applied.is_ok();
-        show(Finding::new(format!("fault {name}"), applied));
+        show(PartResult::new(format!("fault {name}"), applied));
         if is_applied && fault.proof.is_some() {
             let blind = "it also succeeds without the fault, so it proves nothing (hint: a stricter `ok`)";
             let proven = if holds_before { Err(blind.into()) } else { repeat(FaultStep::Prove).await };
-            show(Finding::new(format!("proof of {name}"), proven));
+            show(PartResult::new(format!("proof of {name}"), proven));
         }
         if fault.undo.is_some() {
             let mut undone = repeat(FaultStep::Undo).await;
@@ -190,25 +189,25 @@ impl Trial {
                 }
                 sleep(RETRY_INTERVAL).await;
             }
-            show(Finding::new(format!("undo of {name}"), undone));
+            show(PartResult::new(format!("undo of {name}"), undone));
             // In a run, a restart or an undo whose response was lost may have ended the fault.
-            show(Finding::new(format!("undo of {name} again"), repeat(FaultStep::Undo).await));
+            show(PartResult::new(format!("undo of {name} again"), repeat(FaultStep::Undo).await));
         }
     }
 
     /// Runs `version`, if there is one.
-    pub fn version(&self) -> Option<Finding> {
+    pub fn version(&self) -> Option<PartResult> {
         let command = &self.0.plan.file.version;
         let version = self.0.version().ok_or_else(|| "the command fails, or prints nothing".to_owned());
         (!command.is_empty())
-            .then(|| Finding::with("version", version, vec![format!("> {}", command.join(" "))]))
+            .then(|| PartResult::with("version", version, vec![format!("> {}", command.join(" "))]))
     }
 
     /// Asks a node for its status, as the observer does.
-    pub async fn status(&self, layout: &Arc<Layout>, node: usize) -> Finding {
+    pub async fn status(&self, layout: &Arc<Layout>, node: usize) -> PartResult {
         let (place, mut sampler) = (&layout.nodes[node], self.0.sampler(Arc::clone(layout), node));
         let attempt = async || match &mut sampler {
-            Some(sampler) if self.0.plan.file.status.is_some() => {
+            Some(sampler) if self.0.plan.file.status.is_some() || self.0.plan.file.built_in_status => {
                 sampler.sample().await.map(|sample| json!(sample).to_string())
             }
             _ => match self.0.health.ask(place).await? {
@@ -216,18 +215,19 @@ impl Trial {
                     "it answers, as a node of the kind `{}`",
                     self.0.plan.file.setup_of(place).name
                 )),
-                _ if self.0.leadership() == Leadership::Inferred => {
+                _ if self.0.profile().leadership == Leadership::Inferred => {
                     Ok("it can be reached; the description does not say who leads".into())
                 }
+                _ if self.0.profile().leadership != Leadership::Reported => Ok("it is ready".into()),
                 (status, _) if status.leads => Ok("it leads".into()),
                 (_, why) => Ok(why.unwrap_or_else(|| "it does not lead".into())),
             },
         };
-        Finding::of(format!("status of {}", place.name), attempt).await
+        PartResult::of(format!("status of {}", place.name), attempt).await
     }
 
     /// Whether the other nodes name the same members after `removed` has left. `None` if the status has no members.
-    pub async fn members(&self, layout: &Arc<Layout>, removed: usize) -> Option<Finding> {
+    pub async fn members(&self, layout: &Arc<Layout>, removed: usize) -> Option<PartResult> {
         self.0.plan.file.status.as_ref().filter(|status| {
             status.parts().contains(&"members") && self.0.plan.file.promises.has(Promise::Members)
         })?;
@@ -256,11 +256,11 @@ impl Trial {
                 )),
             }
         };
-        Some(Finding { transcript: Vec::new(), ..Finding::of("members", attempt).await })
+        Some(PartResult { transcript: Vec::new(), ..PartResult::of("members", attempt).await })
     }
 
     /// Sends a command about a node until the cluster accepts it, as a fault does.
-    pub async fn command(&self, layout: &Layout, command: AdminCommand, node: usize) -> Finding {
+    pub async fn command(&self, layout: &Layout, command: AdminCommand, node: usize) -> PartResult {
         self.command_in(layout, command, node, None).await
     }
 
@@ -271,7 +271,7 @@ impl Trial {
         command: AdminCommand,
         node: usize,
         group: Option<(&Operator, &Subject)>,
-    ) -> Finding {
+    ) -> PartResult {
         let part = format!("{command:?} {}", layout.nodes[node].name).to_lowercase();
         let attempt = async || match group {
             Some((operator, group)) => {
@@ -280,11 +280,11 @@ impl Trial {
             None => self.0.administer(command, node, layout).await.map(|_| "accepted".into()),
         };
         let stated = self.0.plan.file.commands.get(command).and_then(|probe| probe.timeout);
-        let mut finding =
-            Finding::within(stated.map_or(ATTEMPT, |time| time.0.max(ATTEMPT)), part, attempt).await;
+        let mut result =
+            PartResult::within(stated.map_or(ATTEMPT, |time| time.0.max(ATTEMPT)), part, attempt).await;
         // The others have asked who leads.
-        finding.transcript.drain(..finding.transcript.len().saturating_sub(2));
-        finding
+        result.transcript.drain(..result.transcript.len().saturating_sub(2));
+        result
     }
 
     /// The keys that the description does not have, each with what it would add.
@@ -296,7 +296,8 @@ impl Trial {
             table.map_or("status".into(), |table| format!("groups.{}", description.groups.0[table].0));
         let promised = if table.is_some() { &promised } else { &description.promises };
         let mut missing = Vec::new();
-        for part in ["term", "role", "vote", "last", "commit", "applied", "members", "hash"] {
+        let usual_parts = ["term", "role", "vote", "last", "commit", "applied", "members", "hash"];
+        for part in usual_parts.into_iter().filter(|_| !description.built_in_status) {
             let is_lacking = |group: &[&str]| !group.iter().any(|part| parts.contains(part));
             let check = |&(promise, _): &(Promise, &str)| {
                 let lacking: Vec<&[&str]> =
@@ -319,23 +320,22 @@ impl Trial {
             }
             missing.extend((!adds.is_empty()).then(|| (format!("{status}.{part}"), adds.join("; "))));
         }
-        let has = |command| description.commands.get(command).is_some();
+        let has = |command| system.profile().admin_commands.contains(&command);
         let local = match plan.clients {
             Clients::Http(_) if plan.speaks_grpc() => "grpc.read.local-body",
             Clients::Http(_) => "http.read.local-path",
             Clients::Resp(_) => "resp.local-reads",
-            Clients::Exec { .. } | Clients::BuiltIn(_) | Clients::Sql(_) => "local-exec",
+            Clients::Exec { .. } | Clients::BuiltIn(_) => "local-exec",
         };
         // Local reads and `cas` add nothing to own workloads.
-        let has_built_in = description.workloads.0.is_empty() || super::own::has_built_in(system);
-        let has_local = !has_built_in
-            || matches!(plan.clients, Clients::BuiltIn(_) | Clients::Sql(_))
-            || plan.clients.has_local_reads();
+        let has_built_in = description.workloads.0.is_empty() || system.has_built_in_workloads();
+        let has_local =
+            !has_built_in || matches!(plan.clients, Clients::BuiltIn(_)) || plan.clients.has_local_reads();
         let lacks_cas =
             has_built_in && matches!(&plan.clients, Clients::Http(requests) if !requests.contains_key("cas"));
         let has_timeout = system.election_timeout(ATTEMPT).is_some();
         let has_settings = description.settings.lists().next().is_some();
-        let has_traces = system.writes_traces();
+        let has_traces = system.profile().writes_traces;
         let unpromised = Promise::ALL.iter().filter(|(promise, _)| !description.promises.has(*promise));
         let unpromised = unpromised.map(|(promise, _)| promise.title()).collect::<Vec<_>>().join(", ");
         let promises = format!("stricter checks, if the system promises: {unpromised}");
@@ -367,7 +367,7 @@ impl Trial {
                 "a judgement of each group while others are down",
             ),
             (
-                !parts.contains(&"snapshot"),
+                !parts.contains(&"snapshot") && !description.built_in_status,
                 &format!("{status}.snapshot"),
                 "faults at the moment of a snapshot",
             ),
