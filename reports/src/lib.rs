@@ -8,7 +8,7 @@
 //! | [`fault`], [`node_log`], `messages` | read the faults and leaders of a run, and the logs and messages of its nodes |
 //! | [`measure`], [`groups`] | figures of a run: outages, latency, throughput |
 //! | [`recovery_time`] | the cause of each gap in the writes, and its length without the time that the faults forced |
-//! | `violation`, [`story`] | the time of a violation, the events that led to it, and which violation of a run leads |
+//! | `violation`, [`timeline`] | the time of a violation, the events that led to it, and which violation of a run leads |
 //! | [`plot`], `page` | plots as SVG and PNG, and self-contained pages |
 //! | [`terminal`], [`text_drawing`], `event_order`, `figures`, `junit`, `wording` | the same as text |
 //! | `write` | writes all reports of a run with one call |
@@ -37,9 +37,9 @@ pub mod plot;
 pub mod recovery_time;
 pub mod results;
 pub mod store;
-pub mod story;
 pub mod terminal;
 pub mod text_drawing;
+pub mod timeline;
 mod trend;
 pub mod tune;
 mod violation;
@@ -52,7 +52,7 @@ pub use index::{Index, IndexError};
 pub use page::{Counterexample, counterexample_html, own_counterexample_html};
 pub use results::Results;
 pub use store::{RunFolder, Store};
-pub use violation::{LostFiles, answer, answer_after_losses};
+pub use violation::{LostFiles, answer, may_have_taken_write};
 pub use wording::{capitalized, counted, visible};
 pub use write::{ReportError, RunView, write_reports, write_results};
 

@@ -5,7 +5,6 @@
 
 mod checks;
 pub mod figures;
-pub mod missed_writes;
 pub(crate) mod signatures;
 pub mod violations;
 
@@ -19,7 +18,7 @@ use rafture_checker::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
 use crate::migrate::Format;
-pub use checks::{BrokenRule, StoredCheck, StoredChecks, summary};
+pub use checks::{StoredCheck, StoredChecks, summary};
 pub use figures::Figures;
 
 /// The content of `results.json`.
@@ -282,15 +281,15 @@ mod tests {
 
     #[test]
     fn sentences_of_a_checker_come_from_its_violations_and_its_reason() {
-        let checker: StoredCheck = serde_json::from_value(json!({
-            "verdict": "invalid",
-            "failure": {"key": "x", "anomaly": "stale read", "sentence": "s", "operations": []},
-            "violations": [{"name": "one leader", "sentence": "two in term 3"}, "bare", {"odd": 1}],
-            "reason": "out of time",
-        }))
-        .expect("a checker's result");
-        assert_eq!(checker.counterexample.as_ref().expect("a failure").anomaly.name(), "stale read");
-        assert_eq!(checker.sentences(), ["one leader: two in term 3", "bare", r#"{"odd":1}"#, "out of time"]);
+        let found = json!([
+            {"kind": "rule", "name": "one-leader", "evidence": "two in term 3"},
+            {"kind": "liveness", "name": "calm", "evidence": "n1 was deposed", "excuse": "no CPU"},
+        ]);
+        let checker = json!({"verdict": "invalid", "found": found, "reason": "out of time"});
+        let mut checker: StoredCheck = serde_json::from_value(checker).expect("a checker's result");
+        assert_eq!(checker.sentences(), ["two in term 3", "out of time"]);
+        checker.counterexample = Some(Counterexample::default());
+        assert_eq!(checker.sentences(), ["out of time"], "reports show the counterexample instead");
     }
 
     #[test]

@@ -48,7 +48,7 @@ pub fn summary(results: &Results, screen: Screen) -> String {
     for note in notes.filter(|note| !note.is_empty()) {
         line(&mut text, &format!("note: {}", visible(note)));
     }
-    let story = results.leading_story().map(|story| story.lines()).unwrap_or_default();
+    let story = results.leading_timeline().map(|story| story.lines()).unwrap_or_default();
     if !story.is_empty() {
         line(&mut text, &format!("\n{}\n  {}\n", paint("what led to it", DIM, color), story.join("\n  ")));
     }

@@ -30,7 +30,7 @@ pub(crate) struct ViolationSpan {
 
 /// The first violation with a time. Violations in client histories come before those in traces.
 pub(crate) fn span(results: &Results) -> Option<ViolationSpan> {
-    of_history(results).or_else(|| of_traces(results))
+    of_history(results).or_else(|| of_rules(results))
 }
 
 pub(crate) fn crashed_nodes(results: &Results) -> Vec<String> {
@@ -56,13 +56,8 @@ pub struct LostFiles {
 /// Which node answered the operation that no order explains, and what it was when the operation began:
 /// `n3 answered; it had been partitioned for 900 ms, and n4 was leader of term 7`.
 ///
-/// `None` if the history does not name the node.
-pub fn answer(failure: &Failure, faults: &[FaultSpan], leaders: &[LeaderChange]) -> Option<String> {
-    answer_after_losses(failure, faults, leaders, &[])
-}
-
-/// Like [`answer`]. It also names the files in which a power loss may have taken the write.
-pub fn answer_after_losses(
+/// It also names the files in which a power loss may have taken the write. `None` if the history does not name the node.
+pub fn answer(
     failure: &Failure,
     faults: &[FaultSpan],
     leaders: &[LeaderChange],
@@ -184,7 +179,7 @@ pub(crate) fn restarts_before<'f>(failure: &Failure, faults: &'f [FaultSpan]) ->
 }
 
 /// Whether a fault has come between the last acknowledged write of a counterexample and the operation that misses it.
-pub(crate) fn may_have_taken_write(failure: &Failure, faults: &[FaultSpan]) -> bool {
+pub fn may_have_taken_write(failure: &Failure, faults: &[FaultSpan]) -> bool {
     let read_ns = failure.operations.iter().find(|one| one.culprit).and_then(|culprit| culprit.completed_ns);
     let is_between =
         |fault: &FaultSpan| fault.applied_ns > last_write_ns(failure) && Some(fault.planned_ns) < read_ns;
@@ -235,16 +230,11 @@ fn of_history(results: &Results) -> Option<ViolationSpan> {
     })
 }
 
-/// Traces use the machine's monotonic clock.
-fn of_traces(results: &Results) -> Option<ViolationSpan> {
-    let rule = results
-        .checkers
-        .values()
-        .flat_map(StoredCheck::broken_rules)
-        .find(|rule| !rule.times_ns.is_empty())?;
-    let since = |time_ns: &u64| time_ns.cast_signed() - results.clock_start_ns.cast_signed();
-    let times = Vec::from_iter(rule.times_ns.iter().map(since));
-    let (from_ns, until_ns) = (*times.iter().min()?, *times.iter().max()?);
+fn of_rules(results: &Results) -> Option<ViolationSpan> {
+    let mut rules = results.checkers.values().flat_map(StoredCheck::broken_rules);
+    let span =
+        rules.find_map(|rule| rule.span_ns.clone().or(rule.time_ns.map(|time_ns| time_ns..time_ns)))?;
+    let (from_ns, until_ns) = (span.start.cast_signed(), span.end.cast_signed());
     Some(ViolationSpan { from_ns, until_ns, moment_ns: until_ns })
 }
 
@@ -253,13 +243,14 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::results::violations::{Kind, Violation};
     use crate::sample;
 
     const MS: i64 = 1_000_000;
 
     fn with_checker(name: &str, checker: Value) -> Results {
         let checker = serde_json::from_value(checker).expect("a checker's result");
-        Results { clock_start_ns: 500, checkers: [(name.to_owned(), checker)].into(), ..sample::results() }
+        Results { checkers: [(name.to_owned(), checker)].into(), ..sample::results() }
     }
 
     #[test]
@@ -271,7 +262,7 @@ mod tests {
     #[test]
     fn the_answer_names_the_node_its_faults_and_the_leader() {
         let mut failure = sample::invalid_results().failures()[0].1.clone();
-        assert_eq!(answer(&failure, &[], &[]), None, "the history does not name the node");
+        assert_eq!(answer(&failure, &[], &[], &[]), None, "the history does not name the node");
         failure.operations[2].node = Some("n3".into());
         let fault = |label: &str, from_ms: u64, undone_ms: Option<u64>| FaultSpan {
             label: label.into(),
@@ -286,7 +277,7 @@ mod tests {
         let leaders = [leader(-5, "n3", 6), leader(1_500, "n4", 7), leader(2_025, "n5", 8)];
         let cut_off = fault("partition:halves@leader", 1_120, None);
         let said = |faults: &[FaultSpan], leaders: &[LeaderChange]| {
-            answer(&failure, faults, leaders).unwrap_or_default()
+            answer(&failure, faults, leaders, &[]).unwrap_or_default()
         };
         assert_eq!(said(&[], &[]), "n3 answered");
         assert_eq!(said(&[], &leaders[..1]), "n3 answered; it was leader of term 6");
@@ -325,7 +316,7 @@ mod tests {
             time_ns: 2_013_000_000,
             files: vec![file.into()],
         });
-        let sentence = answer_after_losses(&failure, &faults, &[], &losses).expect("a node");
+        let sentence = answer(&failure, &faults, &[], &losses).expect("a node");
         assert!(sentence.ends_with("had stopped n1 n2 (n2 had not synced: `log`)"), "{sentence}");
         // A node that never had the write has not lost it.
         for (from_ns, is_lost) in [(1_900_000_000, false), (2_011_000_000, true)] {
@@ -374,23 +365,22 @@ mod tests {
             let loss =
                 |&ms: &u64| LostFiles { node: "n2".into(), time_ns: ns(ms), files: vec![ms.to_string()] };
             let losses = Vec::from_iter(losses_ms.iter().map(loss));
-            let sentence = answer_after_losses(&failure, &[fault], &[], &losses).expect("a node");
+            let sentence = answer(&failure, &[fault], &[], &losses).expect("a node");
             assert!(sentence.ends_with(end), "{sentence}");
         }
     }
 
     #[test]
     fn a_violation_in_traces_has_the_time_of_its_events() {
-        let violation = json!({"name": "one leader", "sentence": "two in term 3", "times_ns": [900, 800]});
-        let results =
-            with_checker("raft-invariants", json!({"verdict": "invalid", "violations": [violation]}));
+        let violation = Violation::of_rule("one-leader", "two in term 3").during([400, 300]);
+        let results = with_checker("raft-invariants", json!({"verdict": "invalid", "found": [violation]}));
         assert_eq!(span(&results), Some(ViolationSpan { from_ns: 300, until_ns: 400, moment_ns: 400 }));
     }
 
     #[test]
     fn a_crash_names_the_node_and_has_no_time() {
-        let sentence = "n3 exited unexpectedly with exit status 1: out of memory";
-        let results = with_checker("crashes", json!({"verdict": "invalid", "violations": [sentence]}));
+        let crash = Violation::new(Kind::Crash, "out of memory", "n3 exited").at(Some("n3"), Some(7));
+        let results = with_checker("crashes", json!({"verdict": "invalid", "found": [crash]}));
         assert_eq!((span(&results), crashed_nodes(&results)), (None, vec!["n3".to_owned()]));
         assert_eq!(crashed_nodes(&sample::results()), Vec::<String>::new());
     }

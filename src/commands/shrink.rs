@@ -191,7 +191,7 @@ fn failures(results: &Results) -> Vec<Failure> {
         if result.verdict != Verdict::Invalid {
             continue;
         }
-        let invariants = result.broken_rules().filter_map(|rule| rule.invariant);
+        let invariants = result.broken_rules().map(|rule| rule.name.clone());
         let mut anomalies: Vec<String> = result
             .counterexample
             .clone()
@@ -405,11 +405,11 @@ mod tests {
     fn a_failure_is_identified_by_checker_and_anomaly() {
         let results = json!({
             "linearizability": { "verdict": "invalid", "failure": { "key": "k", "anomaly": "stale read", "sentence": "s", "operations": [] } },
-            "raft-invariants": { "verdict": "invalid", "violations": [
-                { "invariant": "log-matching", "nodes": ["n1"], "times_ns": [1], "sentence": "s" },
-                { "invariant": "log-matching", "nodes": ["n2"], "times_ns": [2], "sentence": "t" },
+            "raft-invariants": { "verdict": "invalid", "found": [
+                { "kind": "rule", "name": "log-matching", "node": "n1", "evidence": "s" },
+                { "kind": "rule", "name": "log-matching", "node": "n2", "evidence": "t" },
             ] },
-            "crashes": { "verdict": "invalid", "violations": ["n1 ended by itself"] },
+            "crashes": { "verdict": "invalid", "found": [{ "kind": "crash", "name": "exit", "evidence": "n1 ended by itself" }] },
             "recovery": { "verdict": "valid" },
         });
         let empty = json!({

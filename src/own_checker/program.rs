@@ -23,12 +23,12 @@ const SHAPE: &str = r#"{"violations": [{"name": "…", "text": "…", "operation
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Answer {
-    violations: Vec<Violation>,
+    violations: Vec<Reported>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Violation {
+struct Reported {
     name: String,
     text: String,
     #[serde(default)]
@@ -58,7 +58,7 @@ pub(super) fn violations(
             wrong(format!("printed `{}`: {error} (hint: {hint})", shortened(output.clone())))
         })?;
     let mut failures = Vec::<Failure>::new();
-    for Violation { name, text, operations } in answer.violations {
+    for Reported { name, text, operations } in answer.violations {
         if !name.starts_with(char::is_alphabetic) || name.chars().count() > NAME_LETTERS_MAX {
             let hint = "a few words that are the same in each run, such as `lost consumer`";
             return Err(wrong(format!("named a violation `{}` (hint: {hint})", shortened(name))));

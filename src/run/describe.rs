@@ -9,7 +9,7 @@ use rafture_checker::verdict::Verdict;
 use rafture_reports::measure::measure;
 use rafture_reports::results::{Results, StoredChecks};
 use rafture_reports::store::UtcTime;
-use rafture_reports::{answer_after_losses, story};
+use rafture_reports::timeline;
 use rafture_workloads::systems::System;
 use rafture_workloads::systems::package::Package;
 
@@ -110,7 +110,7 @@ fn answer(evidence: &Evidence, checkers: &StoredChecks) -> Option<String> {
     let counterexample = checkers.values().find_map(|checker| checker.counterexample.as_ref())?;
     let is_certain = seen_leaders::are_certain(&evidence.leaders, counterexample);
     let leaders = if is_certain { &evidence.leaders } else { &evidence.traced_leaders };
-    answer_after_losses(counterexample, &evidence.faults, leaders, &evidence.record.losses)
+    rafture_reports::answer(counterexample, &evidence.faults, leaders, &evidence.record.losses)
 }
 
 /// What a reader must know about the options, the names and the leaders of the run, and what its seed repeats.
@@ -139,5 +139,5 @@ fn add_timelines(results: &mut Results, evidence: &Evidence, checked: Option<&Hi
         Box::new(answers) as Box<dyn Iterator<Item = _>>
     };
     let Evidence { folder: run, faults, leaders, .. } = evidence;
-    story::add_stories(results, &story::Sources { run, faults, leaders, checked, samples: &samples });
+    timeline::add_timelines(results, &timeline::Sources { run, faults, leaders, checked, samples: &samples });
 }

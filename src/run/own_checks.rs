@@ -61,12 +61,12 @@ pub(super) struct OwnChecks {
 pub(super) struct Ended {
     pub(super) name: String,
     pub(super) at_ns: u64,
-    pub(super) finding: Finding,
+    pub(super) finding: CheckExit,
 }
 
 /// What a check has found.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Finding {
+pub(super) enum CheckExit {
     Right,
     /// Why the system is wrong.
     Wrong(String),
@@ -203,7 +203,7 @@ impl OwnChecks {
     pub(super) async fn run_at_any_time(&self, halt: Option<&watch::Sender<bool>>) {
         while halt.is_none_or(|halt| !*halt.borrow()) && self.named(ANYTIME).next().is_some() {
             for program in self.named(ANYTIME) {
-                if matches!(self.run(program).await, Finding::Wrong(_))
+                if matches!(self.run(program).await, CheckExit::Wrong(_))
                     && let Some(halt) = halt
                 {
                     halt.send_replace(true);
@@ -227,25 +227,25 @@ impl OwnChecks {
         for program in self.programs.iter().filter(|_| !is_cut_short) {
             let name = name(program);
             if !all.iter().any(|ended| ended.name == name) {
-                let finding = Finding::Broken("it never came to an end".into());
+                let finding = CheckExit::Broken("it never came to an end".into());
                 all.push(Ended { name, at_ns: self.clock.now(), finding });
             }
         }
         all
     }
 
-    async fn run(&self, program: &Path) -> Finding {
+    async fn run(&self, program: &Path) -> CheckExit {
         let finding = match timeout(TIMEOUT, self.start(program)).await {
             Ok(Ok(finding)) => finding,
-            Ok(Err(error)) => Finding::Broken(error.to_string()),
-            Err(_) => Finding::Broken(format!("it did not end within {TIMEOUT:?}")),
+            Ok(Err(error)) => CheckExit::Broken(error.to_string()),
+            Err(_) => CheckExit::Broken(format!("it did not end within {TIMEOUT:?}")),
         };
         let ended = Ended { name: name(program), at_ns: self.clock.now(), finding: finding.clone() };
         self.ended.borrow_mut().push(ended);
         finding
     }
 
-    async fn start(&self, program: &Path) -> std::io::Result<Finding> {
+    async fn start(&self, program: &Path) -> std::io::Result<CheckExit> {
         let mut command = Command::new(program);
         command.env(NODES_VARIABLE, &self.nodes).env(CONTROLLER_VARIABLE, controller());
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -260,9 +260,9 @@ impl OwnChecks {
         let last_line = text.lines().rev().find(|line| !line.trim().is_empty());
         let last_line = last_line.unwrap_or("it wrote no reason").trim();
         Ok(match (output.status.code(), breakdown(&errors)) {
-            (Some(0), _) => Finding::Right,
-            (Some(1), None) => Finding::Wrong(last_line.into()),
-            (_, cause) => Finding::Broken(format!("{}: {}", output.status, cause.unwrap_or(last_line))),
+            (Some(0), _) => CheckExit::Right,
+            (Some(1), None) => CheckExit::Wrong(last_line.into()),
+            (_, cause) => CheckExit::Broken(format!("{}: {}", output.status, cause.unwrap_or(last_line))),
         })
     }
 }

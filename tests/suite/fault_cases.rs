@@ -35,9 +35,9 @@ fn a_clock_jumps_for_the_program_behind_a_start_script_or_an_adaptor() {
     for (run, nodes) in [(Run::of_case("clock-wrapper"), 1), (run_echo(jump), 3)] {
         let Some(run) = run else { return };
         let results = run.assert_ends(1, "");
-        let crashes = results["checkers"]["crashes"]["violations"].as_array().expect("crashes");
+        let crashes = results["checkers"]["crashes"]["found"].as_array().expect("crashes");
         let is_quoted = |crash: &Value| {
-            crash
+            crash["evidence"]
                 .as_str()
                 .is_some_and(|text| text.contains("exit code 1: ") && text.ends_with("the wall clock jumped"))
         };

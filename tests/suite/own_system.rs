@@ -232,7 +232,7 @@ fn checks_of_the_owner_run_during_and_after_the_faults() {
     assert_eq!(code, 1, "{results:#}");
     let checks = &results["checkers"]["checks"];
     assert!(checks["runs"]["anytime_nodes"].as_u64().is_some_and(|runs| runs > 1), "{checks:#}");
-    let violation = checks["violations"][0].as_str().expect("a sentence");
+    let violation = checks["found"][0]["evidence"].as_str().expect("a sentence");
     assert!(
         violation.starts_with("`finally_sum` failed at") && violation.ends_with("the sum is 7, not 8"),
         "{violation}"
@@ -258,7 +258,7 @@ fn assertions_inside_of_the_nodes_are_judged() {
     );
     let Some((code, results)) = run(&example("http-store/store.toml"), &flags) else { return };
     assert_eq!(code, 1, "{results:#}");
-    let violation = results["checkers"]["assertions"]["violations"][0].as_str();
+    let violation = results["checkers"]["assertions"]["found"][0]["evidence"].as_str();
     assert_eq!(violation, Some("\"one primary\" does not hold on n1 (server.py:7)"));
 }
 

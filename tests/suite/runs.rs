@@ -169,7 +169,7 @@ fn power_losses_find_a_log_that_is_never_synced() {
     let Some(run) = Run::of(flags) else { return };
     // The nodes notice it at once, and the fault shows the loss.
     let checkers = &run.assert_ends(1, "")["checkers"];
-    let violations = checkers["raft-invariants"]["violations"].to_string();
+    let violations = checkers["raft-invariants"]["found"].to_string();
     assert!(violations.contains("continues before `log-"), "{checkers:#}");
     let is_lost = violations.contains("durable-state") || checkers["linearizability"]["verdict"] == "invalid";
     assert!(is_lost, "{checkers:#}");
@@ -188,8 +188,8 @@ fn late_messages_find_a_bug_that_needs_them() {
 fn final_logs_show_writes_that_were_never_stored() {
     let run =
         Run::plain("--nodes 3 --time-limit 1s --recovery-time 0s --seed 1 --faults none --defect mem-log");
-    let violations = &run.assert_ends(1, "")["checkers"]["raft-invariants"]["violations"];
-    assert_eq!(violations[0]["invariant"], "final-logs", "{violations:#}");
+    let violations = &run.assert_ends(1, "")["checkers"]["raft-invariants"]["found"];
+    assert_eq!(violations[0]["name"], "final-logs", "{violations:#}");
 }
 
 #[test]

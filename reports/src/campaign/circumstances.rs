@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::failures::Shrunk;
 use super::{Entry, Feature, Features};
-use crate::story::Story;
-use crate::story::logs::{Level, LoggedError};
+use crate::timeline::Timeline;
+use crate::timeline::logs::{Level, LoggedError};
 use crate::wording::counted;
 
 /// The most lines that are quoted for one failure, or for the whole night.
@@ -23,7 +23,7 @@ fn passed_errors(all: &[Entry]) -> impl Iterator<Item = &Vec<LoggedError>> + Clo
 }
 
 /// An error that passed runs log too explains nothing.
-pub fn without_usual_errors(mut story: Story, all: &[Entry]) -> Story {
+pub fn without_usual_errors(mut story: Timeline, all: &[Entry]) -> Timeline {
     story.errors.retain(|error| passed_errors(all).flatten().all(|usual| usual.shape != error.shape));
     story
 }
@@ -206,7 +206,7 @@ mod tests {
             Circumstances::of(&[&all[0]], &all[..2], None).errors.is_empty(),
             "without a passed run, nothing is special"
         );
-        let story = Story { errors: all[1].facts.errors.clone().expect("errors"), ..Story::default() };
+        let story = Timeline { errors: all[1].facts.errors.clone().expect("errors"), ..Timeline::default() };
         assert_eq!(
             String::from_iter(without_usual_errors(story, &all).errors.into_iter().map(|one| one.line)),
             "bc"

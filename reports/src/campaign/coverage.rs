@@ -11,8 +11,8 @@ use super::{Entry, Untested, situations};
 use crate::fault::{FaultSpan, LeaderChange};
 use crate::node_log;
 use crate::results::Results;
-use crate::story::logs;
 use crate::terminal::Row;
+use crate::timeline::logs;
 
 /// The role of a fault's target, and what the cluster was doing.
 const MOMENTS: [&str; 7] =

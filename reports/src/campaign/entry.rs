@@ -12,7 +12,7 @@ use super::failures::{Example, Shrunk};
 use crate::recovery_time::{FaultTime, RecoveryTimes, Time};
 use crate::results::violations::Violation;
 use crate::results::{OutageQuantiles, Results};
-use crate::story::logs::{self, LoggedError};
+use crate::timeline::logs::{self, LoggedError};
 use crate::wording;
 
 /// A passed run keeps so many of its errors as lines.

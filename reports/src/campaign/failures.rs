@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::circumstances::Circumstances;
 use super::{Features, POWER_LOSS};
 use crate::comparison::Repeats;
-use crate::story::Story;
+use crate::timeline::Timeline;
 use crate::wording::counted;
 
 /// A run that can be made again.
@@ -72,9 +72,9 @@ pub struct FailureGroup {
     /// The signature below which it is shown. Each of its runs has a failure with an entry of its own from which it can follow, most often this one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub follows: Option<String>,
-    /// The story of the best example.
+    /// The timeline of the best example.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub story: Option<Story>,
+    pub story: Option<Timeline>,
     #[serde(default)]
     pub circumstances: Circumstances,
 }

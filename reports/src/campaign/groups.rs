@@ -8,7 +8,7 @@ use rafture_checker::verdict::Verdict;
 
 use super::failures::{FailureGroup, Remembered, Status};
 use super::{Entry, Night, Remainder, is_conclusive};
-use crate::story::Story;
+use crate::timeline::Timeline;
 
 /// Runs with the same signature, or with the same label if they have none.
 pub(crate) struct Group<'a> {
@@ -21,7 +21,7 @@ pub(crate) struct Group<'a> {
     pub(crate) sentence: &'a str,
     pub(crate) command: &'a str,
     pub(crate) notes: Vec<String>,
-    pub(crate) story: Option<&'a Story>,
+    pub(crate) story: Option<&'a Timeline>,
     /// Lines of the logs, each after a sentence that counts it.
     pub(crate) quotes: Vec<(String, &'a str)>,
     /// The failures that have only come after this one.

@@ -11,9 +11,9 @@ use super::{Canary, Entry, Night, brief};
 use crate::junit::{self, Case};
 use crate::line_coverage::LineCoverage;
 use crate::page::markdown;
-use crate::story::Story;
 use crate::terminal::Row;
 use crate::text_drawing::plain;
+use crate::timeline::Timeline;
 use crate::wording;
 
 /// At most this many runs of one cause are listed.
@@ -184,7 +184,7 @@ fn consequences(group: &Group<'_>, indent: &str) -> Vec<String> {
 fn details(text: &mut String, group: &Group<'_>) {
     let _ = writeln!(text, "<details><summary>{}</summary>\n", cell(&group.title));
     let _ = writeln!(text, "{}\n", cell(group.sentence));
-    text.extend(group.story.map(Story::markdown));
+    text.extend(group.story.map(Timeline::markdown));
     let quotes = group.quotes.iter().take(1).map(|(sentence, line)| format!("{sentence}: {line}"));
     for note in quotes.chain(group.notes.clone()).chain(consequences(group, "")) {
         let _ = writeln!(text, "{}\n", cell(&note));

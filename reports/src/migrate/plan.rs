@@ -45,9 +45,16 @@ pub(super) fn convert(plan: &mut Object) {
 
 /// A line of `faults.jsonl` with today's keys. That file has no format.
 pub(crate) fn ledger_line(line: &str) -> Cow<'_, str> {
-    let old = line.contains(r#""harmed":"#).then(|| serde_json::from_str(line));
+    /// Up to 0.5.0, only these words at the start of an error marked a refusal.
+    const DECLINED: &str = "the cluster did not do it: ";
+    let old = (line.contains(r#""harmed":"#) || line.contains(DECLINED)).then(|| serde_json::from_str(line));
     let Some(Ok(Value::Object(mut fault))) = old else { return line.into() };
     rename(&mut fault, "harmed", "affected");
+    if let Some(refusal) =
+        fault.get("error").and_then(|error| error.as_str()?.strip_prefix(DECLINED)).map(Value::from)
+    {
+        fault.entry("refusal").or_insert(refusal);
+    }
     Value::Object(fault).to_string().into()
 }
 
@@ -56,6 +63,17 @@ mod tests {
     use super::super::File;
     use super::super::tests::converted;
     use super::*;
+
+    #[test]
+    fn the_error_of_a_declined_fault_is_its_refusal() {
+        for (error, refusal) in
+            [("the cluster did not do it: no leader", Some("no leader")), ("no process", None)]
+        {
+            let line = json!({"time": 1, "id": 0, "state": "failed", "kind": "wipe", "error": error});
+            let faults = crate::fault::parse_ledger(&format!("{line}\n")).expect("a ledger");
+            assert_eq!(faults[0].refusal.as_deref(), refusal);
+        }
+    }
 
     #[test]
     fn the_first_form_gets_todays_names_and_types() {

@@ -1,4 +1,5 @@
 //! `results.json`. Up to 0.3.0, a checker stored a counterexample or sentences, but no typed violation. Up to 0.4.0, it stored no obstacle.
+//! Up to 0.5.0, it also listed its violations under `violations`.
 //!
 //! A stored run keeps its signatures. So its violations get the names that its own release gave them.
 
@@ -22,16 +23,31 @@ pub(super) fn convert(results: &mut Object, path: &Path) {
         let ledger = std::fs::read_to_string(path.with_file_name("faults.jsonl"));
         parse_ledger(&ledger.unwrap_or_default()).unwrap_or_default()
     };
+    let start_ns = at(results, "clock_start_ns").as_u64().unwrap_or(0);
     for (name, checker) in objects(results, "checkers").flatten() {
         let Value::Object(checker) = checker else { continue };
-        if !items(at(checker, "found")).is_empty() {
-            continue;
+        if items(at(checker, "found")).is_empty() {
+            if at(checker, "verdict") == "invalid" {
+                checker.insert("found".into(), json!(found(name, checker, &faults())));
+            } else if let Some(obstacle) = obstacle(at(checker, "verdict"), &sentences(checker).join("; ")) {
+                checker.entry("obstacle").or_insert(obstacle);
+            }
         }
-        if at(checker, "verdict") == "invalid" {
-            checker.insert("found".into(), json!(found(name, checker, &faults())));
-        } else if let Some(obstacle) = obstacle(at(checker, "verdict"), &sentences(checker).join("; ")) {
-            checker.entry("obstacle").or_insert(obstacle);
+        if let (Some(listed), Some(Value::Array(found))) =
+            (checker.remove("violations"), checker.get_mut("found"))
+        {
+            let certain = found.iter_mut().filter(|one| one["excuse"].is_null());
+            certain.zip(items(&listed)).for_each(|(one, rule)| add_span(one, rule, start_ns));
         }
+    }
+}
+
+/// A listed rule has the times of its events, by the monotonic clock.
+fn add_span(found: &mut Value, rule: &Value, start_ns: u64) {
+    let times =
+        items(&rule["times_ns"]).iter().filter_map(|time| Some(time.as_u64()?.saturating_sub(start_ns)));
+    if let (Some(start), Some(end), Value::Object(found)) = (times.clone().min(), times.max(), found) {
+        found.entry("span_ns").or_insert(json!(start..end));
     }
 }
 
@@ -113,9 +129,9 @@ mod tests {
 
     #[test]
     fn each_checker_that_is_not_valid_gets_a_violation_or_an_obstacle() {
-        let old = json!({"checkers": {
+        let old = json!({"clock_start_ns": 500, "checkers": {
             "crashes": {"verdict": "invalid", "violations": ["n2 exited unexpectedly with signal 11: a vote"]},
-            "invariants": {"verdict": "invalid", "violations": [{"invariant": "one-leader", "name": "One", "sentence": "two"}]},
+            "invariants": {"verdict": "invalid", "violations": [{"invariant": "one-leader", "name": "One", "sentence": "two", "times_ns": [900, 800]}]},
             "liveness": {"verdict": "invalid"},
             "faults": {"verdict": "vacuous", "reason": "no fault"},
         }});
@@ -125,6 +141,7 @@ mod tests {
         let signatures = found.each_ref().map(Violation::signature);
         assert_eq!(signatures, ["crash/signal-11", "rule/one-leader", "liveness/outage"]);
         assert_eq!((found[0].node.as_deref(), &*found[1].evidence), (Some("n2"), "One: two"));
+        assert!(found[1].span_ns == Some(300..400) && checkers["invariants"]["violations"].is_null());
         assert_eq!(checkers["faults"]["obstacle"], json!({"kind": "too-little", "reason": "no fault"}));
     }
 }

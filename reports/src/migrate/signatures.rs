@@ -17,7 +17,7 @@ use crate::campaign::failures::Accepted;
 use crate::results::Results;
 use crate::results::signatures::signature;
 use crate::results::violations::{Kind, LOST_OR_STALE, LOST_WRITE, STALE_READ, Violation};
-use crate::story::logs::field;
+use crate::timeline::logs::field;
 
 /// How the message of a crash begins. Without one, a sentence quotes the last lines of the log.
 const CRASH_WORDS: [&str; 7] =

@@ -11,7 +11,7 @@ use rafture_checker::verdict::Verdict;
 
 use super::document::{command, document, facts, json, prose};
 use super::report::{SCRIPT as COMMON_SCRIPT, STYLE};
-use super::timeline::Timeline;
+use super::timeline::DrawnHistory;
 use super::{board, evidence};
 use crate::fault::FaultSpan;
 use crate::plot;
@@ -56,7 +56,7 @@ pub fn own_counterexample_html(of: &Counterexample<'_>) -> String {
 }
 
 fn page(of: &Counterexample<'_>, guarantee: Option<Consistency>) -> String {
-    let timeline = Timeline::of(of.history, of.failure, of.faults);
+    let timeline = DrawnHistory::of(of.history, of.failure, of.faults);
     let main = html! {
         (header(of, guarantee))
         @if let Some(failure) = of.failure {
@@ -91,7 +91,7 @@ fn header(of: &Counterexample<'_>, guarantee: Option<Consistency>) -> Markup {
     }
 }
 
-fn history(of: &Counterexample<'_>, timeline: &Timeline) -> Markup {
+fn history(of: &Counterexample<'_>, timeline: &DrawnHistory) -> Markup {
     let key = of.failure.and_then(|failure| failure.key.as_ref());
     let key = key.map(|key| key.as_str().map_or_else(|| key.to_string(), str::to_owned));
     html! {
@@ -133,7 +133,7 @@ fn history(of: &Counterexample<'_>, timeline: &Timeline) -> Markup {
     }
 }
 
-fn legend(of: &Counterexample<'_>, timeline: &Timeline) -> Markup {
+fn legend(of: &Counterexample<'_>, timeline: &DrawnHistory) -> Markup {
     html! {
         ul.legend {
             @if of.failure.is_some() {

@@ -18,7 +18,7 @@ pub(crate) fn summary_markdown(results: &Results) -> String {
     if !reasons.is_empty() {
         text.push('\n');
     }
-    text.extend(results.leading_story().map(|story| story.markdown()));
+    text.extend(results.leading_timeline().map(|story| story.markdown()));
     text += &format!(
         "{} · {} · {} · {} · seed {} · {} ok/s\n\n```sh\n{}\n```\n",
         cell(&results.system),

@@ -59,7 +59,7 @@ pub(crate) fn report_html(page: &ReportPage<'_>) -> String {
     let main = html! {
         (verdict(results, times))
         (evidence::section(results, page.violation))
-        @if let Some(story) = results.leading_story() { section { h2 { "What led to it" } (story.html()) } }
+        @if let Some(story) = results.leading_timeline() { section { h2 { "What led to it" } (story.html()) } }
         (messages::section(page.messages))
         (what_was_run(results))
         (recovery::section(page.run, times))

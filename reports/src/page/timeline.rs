@@ -20,7 +20,7 @@ const VALUE_CHARACTERS_MAX: usize = 400;
 
 /// The data for the script. Lists have one entry for each operation, in order of invocation. -1 means none.
 #[derive(Debug, Default, Serialize)]
-pub(super) struct Timeline {
+pub(super) struct DrawnHistory {
     /// The first invocation, nanoseconds since the start of the run.
     base: u64,
     /// Time since the previous invocation.
@@ -63,12 +63,12 @@ struct Band {
     color: String,
 }
 
-impl Timeline {
-    pub(super) fn of(history: &History, failure: Option<&Failure>, faults: &[FaultSpan]) -> Timeline {
+impl DrawnHistory {
+    pub(super) fn of(history: &History, failure: Option<&Failure>, faults: &[FaultSpan]) -> DrawnHistory {
         let operations = around(history, failure);
         let base = operations.first().map_or(0, |operation| operation.invoked_ns);
         let mut timeline =
-            Timeline { base, culprit: -1, of: history.operations.len(), ..Timeline::default() };
+            DrawnHistory { base, culprit: -1, of: history.operations.len(), ..DrawnHistory::default() };
         let mut before = base;
         for operation in operations {
             timeline.push(history, operation, before);

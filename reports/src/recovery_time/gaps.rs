@@ -53,12 +53,12 @@ struct Fault<'a> {
     takes_nodes: bool,
 }
 
-struct Gap {
+struct WriteGap {
     time: Range<u64>,
     forced: Vec<Range<u64>>,
 }
 
-impl Gap {
+impl WriteGap {
     /// The time from its start until then that was not forced.
     fn recovery_until(&self, time_ns: u64) -> u64 {
         let time_ns = time_ns.clamp(self.time.start, self.time.end);
@@ -104,7 +104,7 @@ impl<'a> Observations<'a> {
             if !is_long(&time) {
                 continue;
             }
-            let gap = Gap { forced: self.forced_parts(&time, is_open), time };
+            let gap = WriteGap { forced: self.forced_parts(&time, is_open), time };
             let owner = suspects[0];
             let is_at_step = [&faults[owner].beginning, &faults[owner].ending]
                 .into_iter()
@@ -236,7 +236,7 @@ fn is_at_start(step: &Range<u64>, gap: &Range<u64>, tolerance_ns: u64) -> bool {
 }
 
 /// The faults that may have made a gap longer: they began in it, or they helped to take the majority away.
-fn prolonging(gap: &Gap, faults: &[Fault<'_>]) -> impl Iterator<Item = usize> {
+fn prolonging(gap: &WriteGap, faults: &[Fault<'_>]) -> impl Iterator<Item = usize> {
     (0..faults.len()).filter(|&at| {
         let Fault { beginning, ending, takes_nodes, .. } = &faults[at];
         let overlaps = |part: &Range<u64>| beginning.start < part.end && part.start < ending.start;

@@ -6,7 +6,6 @@ use rafture_checker::counterexample::Counterexample;
 use rafture_checker::summary::{CheckResult, CheckSummary, Excusable, Reason};
 use rafture_checker::verdict::Verdict;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::figures::Figures;
 use super::violations::Violation;
@@ -37,26 +36,9 @@ pub struct StoredCheck {
     /// The operations that show the first of them, if it has judged a history. Reports draw them.
     #[serde(rename = "failure", default, skip_serializing_if = "Option::is_none")]
     pub counterexample: Option<Counterexample>,
-    /// One sentence or one broken rule for each certain violation, unless there is a counterexample.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub violations: Vec<Value>,
     /// What it has measured.
     #[serde(flatten)]
     pub figures: Figures,
-}
-
-/// A violation of a rule of Raft.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
-pub struct BrokenRule {
-    /// What happened.
-    pub sentence: String,
-    /// The name of the rule for people.
-    pub name: Option<String>,
-    /// The id of its check.
-    pub invariant: Option<String>,
-    /// The times of its events, by the monotonic clock of the machine.
-    #[serde(default)]
-    pub times_ns: Vec<u64>,
 }
 
 impl StoredCheck {
@@ -65,19 +47,22 @@ impl StoredCheck {
         CheckResult::new(self.found.clone(), self.obstacle.clone())
     }
 
-    /// One sentence for each violation, then the reason of a checker that could not decide.
+    /// One sentence for each certain violation unless there is a counterexample, then the reason of a checker that could not decide.
     pub fn sentences(&self) -> Vec<String> {
-        let sentence = |listed: &Value| match BrokenRule::deserialize(listed) {
-            Ok(BrokenRule { name: Some(name), sentence, .. }) => format!("{name}: {sentence}"),
-            Ok(rule) => rule.sentence,
-            Err(_) => listed.as_str().map_or_else(|| listed.to_string(), str::to_owned),
-        };
-        self.violations.iter().map(sentence).chain(self.reason.clone()).collect()
+        let certain = self.certain().filter(|_| self.counterexample.is_none());
+        let mut all = Vec::from_iter(certain.map(|one| one.evidence.clone()));
+        all.extend(self.reason.clone().filter(|reason| !all.contains(reason)));
+        all
     }
 
-    /// The rules among its violations.
-    pub fn broken_rules(&self) -> impl Iterator<Item = BrokenRule> {
-        self.violations.iter().filter_map(|listed| BrokenRule::deserialize(listed).ok())
+    /// The rules of Raft among its certain violations.
+    pub fn broken_rules(&self) -> impl Iterator<Item = &Violation> {
+        self.certain().filter(|one| one.is_of_rule())
+    }
+
+    /// The violations that the machine cannot have caused.
+    fn certain(&self) -> impl Iterator<Item = &Violation> {
+        self.found.iter().filter(|one| one.excuse.is_none())
     }
 }
 

@@ -14,7 +14,7 @@ use regex::Regex;
 use super::Results;
 use super::violations::{Kind, Violation};
 use crate::campaign::names;
-use crate::story::{Story, order};
+use crate::timeline::{Timeline, order};
 
 impl Results {
     /// All that is wrong in the run: one violation for each signature, causes before their consequences.
@@ -34,10 +34,10 @@ impl Results {
         Violation::distinct(found)
     }
 
-    /// The story of the violation that leads in the run, if it has anything to tell.
-    pub(crate) fn leading_story(&self) -> Option<Story> {
+    /// The timeline of the violation that leads in the run, if it has anything to tell.
+    pub(crate) fn leading_timeline(&self) -> Option<Timeline> {
         let mut leading = self.violations().into_iter().filter(|one| one.follows.is_none());
-        leading.find_map(|one| one.story).filter(Story::has_content)
+        leading.find_map(|one| one.story).filter(Timeline::has_content)
     }
 }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::signatures::distinguished;
 use super::{Results, StoredCheck};
-use crate::story::Story;
+use crate::timeline::Timeline;
 use crate::wording::capitalized;
 
 /// The name of a write that was acknowledged and is gone.
@@ -16,6 +16,9 @@ pub const LOST_WRITE: &str = "lost write";
 pub const STALE_READ: &str = "stale read";
 /// The name of a read that has missed a write, if no evidence says which of the two it is.
 pub const LOST_OR_STALE: &str = "lost or stale";
+
+/// The rules of Raft that are time limits.
+const TIMED_RULES: [&str; 5] = ["catch-up", "calm", "check-quorum", "pre-vote", "transfer"];
 
 /// One thing that is wrong in a run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -54,7 +57,7 @@ pub struct Violation {
     pub has_line: bool,
     /// Only the first violation of each signature has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub story: Option<Story>,
+    pub story: Option<Timeline>,
     /// The name of its checker. `results.json` has the violation below that name instead.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub check: String,
@@ -111,8 +114,12 @@ impl Violation {
 
     /// One of the rule of Raft with this name.
     pub fn of_rule(rule: &str, evidence: &str) -> Violation {
-        let is_timed = ["catch-up", "calm", "check-quorum", "pre-vote", "transfer"].contains(&rule);
-        Violation::new(if is_timed { Kind::Liveness } else { Kind::Rule }, rule, evidence)
+        Violation::new(if TIMED_RULES.contains(&rule) { Kind::Liveness } else { Kind::Rule }, rule, evidence)
+    }
+
+    /// Whether its name is that of a rule of Raft.
+    pub(super) fn is_of_rule(&self) -> bool {
+        self.kind == Kind::Rule || self.kind == Kind::Liveness && TIMED_RULES.contains(&&*self.name)
     }
 
     /// The same with these.

@@ -24,7 +24,6 @@ pub(super) struct Check {
     pub(super) remarks: Vec<String>,
     /// The operations that show its first violation, and what the checker of histories has said beside them.
     pub(super) counterexample: Option<(Counterexample, Option<String>)>,
-    pub(super) rules: Vec<Value>,
     pub(super) figures: Figures,
 }
 
@@ -44,8 +43,8 @@ impl Check {
     }
 
     fn of(result: CheckResult<Violation>) -> Check {
-        let (evidence, remarks, rules, figures) = Default::default();
-        Check { result, seen: None, is_empty: false, evidence, remarks, counterexample: None, rules, figures }
+        let (evidence, remarks, figures) = Default::default();
+        Check { result, seen: None, is_empty: false, evidence, remarks, counterexample: None, figures }
     }
 
     /// Notes how many observations have tested an item that the run may owe. If there are none, `why_not` explains that.
@@ -94,20 +93,16 @@ impl Check {
     }
 
     pub(super) fn stored(self) -> StoredCheck {
-        let Check { result, seen, remarks, counterexample, mut rules, figures, .. } = self;
+        let Check { result, seen, remarks, counterexample, figures, .. } = self;
         let (counterexample, caveat) = counterexample.unzip();
-        let certain = Vec::from_iter(result.violations().iter().filter(|one| one.excuse.is_none()));
         let reason = match &result {
             CheckResult::Passed => None,
             CheckResult::Inconclusive(reason) => Some(reason.sentence.clone()),
-            CheckResult::Failed { violations, .. } if certain.is_empty() => {
+            CheckResult::Failed { violations, .. } if violations.iter().all(|one| one.excuse.is_some()) => {
                 Some(machine::sentence(&violations[0]))
             }
             CheckResult::Failed { .. } => caveat.flatten(),
         };
-        if rules.is_empty() && counterexample.is_none() {
-            rules = certain.iter().map(|one| json!(one.evidence)).collect();
-        }
         let mut stored = StoredCheck {
             verdict: result.verdict(),
             seen,
@@ -116,7 +111,6 @@ impl Check {
             remarks,
             found: Vec::new(),
             counterexample,
-            violations: rules,
             figures,
         };
         stored.add_found(result.violations().to_vec());

@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use rafture_checker::check::{self, Limits, Question};
-use rafture_checker::counterexample::Counterexample;
 use rafture_checker::counterexamples;
 use rafture_checker::history::History;
 use rafture_checker::models::ModelKind;
@@ -11,12 +10,13 @@ use rafture_checker::summary::{CheckResult, ReasonKind};
 use rafture_checker::verdict::Verdict;
 use rafture_reports::counted;
 use rafture_reports::results::Figures;
-use rafture_reports::results::missed_writes::{self, Circumstances};
-use rafture_reports::results::violations::{Kind, LOST_WRITE, STALE_READ, Violation};
+
+use rafture_reports::results::violations::{Kind, Violation};
 use rafture_workloads::systems::described::own::{OwnModel, OwnWorkload};
 use rafture_workloads::workload::Workload;
 use serde_json::json;
 
+use super::missed_writes::{self, Circumstances};
 use super::{Check, Evidence, rounded};
 use crate::error::Error;
 use crate::model_program::RunningModel;
@@ -188,29 +188,15 @@ fn check_whole(
     } else {
         Check::passed(operations, seen)
     };
-    let (found, drawn) = named(&all, history, evidence);
-    (check.figures, check.counterexample) = (figures, Some((drawn, outcome.reason)));
-    check.unless(found)
-}
-
-/// The violations of these counterexamples, and the first counterexample as the report draws it.
-fn named(all: &[Counterexample], history: &History, evidence: &Evidence) -> (Vec<Violation>, Counterexample) {
+    let keys = evidence.record.ending.durability.as_ref();
     let run = Circumstances {
         faults: &evidence.faults,
         serve_within: evidence.serve_within,
-        kept: evidence.record.ending.durability.as_ref().map_or(0, |keys| keys.kept),
-        has_late: evidence
-            .record
-            .ending
-            .durability
-            .as_ref()
-            .is_some_and(|keys| keys.late.iter().any(|write| !write.has_phantom())),
-        has_lost: evidence.record.ending.durability.as_ref().is_some_and(|keys| !keys.lost.is_empty()),
+        kept: keys.map_or(0, |keys| keys.kept),
+        has_late: keys.is_some_and(|keys| keys.late.iter().any(|write| !write.has_phantom())),
+        has_lost: keys.is_some_and(|keys| !keys.lost.is_empty()),
     };
-    let (names, mut shown) = (missed_writes::names(all, history, &run), all[0].clone());
-    // The checker of histories has less evidence for the choice between these two.
-    if [names[0], shown.anomaly.name()].iter().all(|name| [STALE_READ, LOST_WRITE].contains(name)) {
-        shown.anomaly = names[0].into();
-    }
-    (Violation::of_failures(all, &names), shown)
+    let (found, drawn) = missed_writes::violations(&all, history, &run);
+    (check.figures, check.counterexample) = (figures, Some((drawn, outcome.reason)));
+    check.unless(found)
 }

@@ -73,7 +73,6 @@ fn check_traces(traces: &Traces, evidence: &Evidence) -> Check {
     if !forgetful.is_empty() {
         check.show("forgetful", &forgetful);
     }
-    check.rules = outcome.violations.iter().map(|broken| json!(broken)).collect();
     for promise in OF_TRACES {
         check.tested(Item::Promise(promise), outcome.events as u64, None);
     }

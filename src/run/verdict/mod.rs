@@ -15,6 +15,7 @@ mod keys;
 mod load;
 mod machine;
 mod misfits;
+mod missed_writes;
 mod nodes;
 mod observer;
 mod operations;

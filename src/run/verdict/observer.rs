@@ -40,11 +40,8 @@ pub(super) fn judge(evidence: &Evidence) -> (Option<Check>, Option<String>) {
     let checked = is_wanted.then(|| check(evidence, &circumstances(evidence))).flatten();
     let Some(mut outcome) = checked else { return (None, None) };
     let found = Vec::from_iter(outcome.violations.iter().map(|broken| judged(broken, evidence)));
-    let mut each = found.iter();
-    outcome.violations.retain(|_| each.next().is_some_and(|one| one.excuse.is_none()));
-    // As in traces, so that reports find the place.
-    let times = outcome.violations.iter_mut().flat_map(|violation| &mut violation.times_ns);
-    times.for_each(|time| *time += evidence.record.clock.start_ns());
+    // The results have them under `found`.
+    outcome.violations.clear();
     let gap = gap(&outcome);
     let rest = (!outcome.blind.is_empty() || is_blind(&outcome)).then(|| without_restarts(evidence));
     let rest = rest.flatten();
@@ -72,7 +69,6 @@ pub(super) fn judge(evidence: &Evidence) -> (Option<Check>, Option<String>) {
         check.tested(Item::Promise(promise), 0, Some(why));
     }
     checked.into_iter().for_each(|&promise| check.tested(Item::Promise(promise), 1, None));
-    check.rules = outcome.violations.drain(..).map(|broken| json!(broken)).collect();
     let limit = json!({ "catch_up_limit_s": rounded(evidence.observed.catch_up.as_secs_f64()) });
     (Some(check.having_seen(seen(&outcome)).unless(found).showing(json!(outcome)).showing(limit)), None)
 }

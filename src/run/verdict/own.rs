@@ -18,14 +18,14 @@ pub(super) fn checks(ended: &[Ended]) -> Option<Check> {
     let mut runs: BTreeMap<&str, u64> = BTreeMap::new();
     ended.iter().for_each(|check| *runs.entry(&check.name).or_default() += 1);
     let violation = |check: &Ended| match &check.finding {
-        own_checks::Finding::Wrong(reason) => {
+        own_checks::CheckExit::Wrong(reason) => {
             let sentence = format!("`{}` failed at {:.3} s: {reason}", check.name, check.at_ns as f64 / 1e9);
             Some(Violation::new(Kind::Checks, &check.name, sentence).at(None, Some(check.at_ns)))
         }
         _ => None,
     };
     let broken = |check: &Ended| match &check.finding {
-        own_checks::Finding::Broken(why) => Some(format!("the check `{}` did not work: {why}", check.name)),
+        own_checks::CheckExit::Broken(why) => Some(format!("the check `{}` did not work: {why}", check.name)),
         _ => None,
     };
     let (seen, mut names) = (counted(ended.len() as u64, "call"), BTreeSet::new());

@@ -13,7 +13,7 @@ use serde_json::json;
 use super::*;
 use crate::error::Error;
 use crate::run::Arguments;
-use crate::run::own_checks::{Ended, Finding};
+use crate::run::own_checks::{CheckExit, Ended};
 use crate::run::plan::Item;
 use crate::run::record::Record;
 use crate::run::starvation::tests::starving;
@@ -346,14 +346,14 @@ fn a_run_that_did_not_finish_is_a_harness_failure() {
 #[test]
 fn checks_of_the_owner_can_fail_or_not_work() {
     let cases = [
-        (Finding::Right, Verdict::Valid, ""),
+        (CheckExit::Right, Verdict::Valid, ""),
         (
-            Finding::Wrong("7 is not 8".into()),
+            CheckExit::Wrong("7 is not 8".into()),
             Verdict::Invalid,
             "`finally_sums` failed at 5.000 s: 7 is not 8",
         ),
         (
-            Finding::Broken("no node".into()),
+            CheckExit::Broken("no node".into()),
             Verdict::Harness,
             "the check `finally_sums` did not work: no node",
         ),

@@ -13,8 +13,8 @@ use rafture_nemesis::duration::Span;
 use rafture_nemesis::schedule::PlannedFault;
 use rafture_node::rules::{Defect, Rules};
 use rafture_reports::Results;
-use rafture_reports::results::BrokenRule;
 use rafture_reports::results::StoredCheck;
+use rafture_reports::results::violations::Violation;
 use rafture_reports::store::UtcTime;
 use rafture_simulated_node::adaptor::{BuiltIn, SELF_CHECKS};
 use rafture_simulator::{ProtocolError, Subject};
@@ -292,21 +292,21 @@ fn cpu_time() -> Duration {
 /// without a time counts at the end of the run.
 fn first_violation(results: &Results) -> Option<(f64, String, String)> {
     let end = results.time_limit_s.min(results.seconds);
-    let of_node = |checker: &str, rule: BrokenRule| {
-        let seconds = rule.times_ns.first()?.saturating_sub(results.clock_start_ns) as f64 / 1e9;
-        let (seconds, oracle) = match rule.invariant.as_deref()? {
-            _ if checker == "observer" => (seconds, checker),
+    let of_node = |checker: &str, rule: &Violation| {
+        let seconds = rule.time_ns.unwrap_or(0) as f64 / 1e9;
+        let (seconds, oracle) = match &*rule.name {
+            _ if checker != "raft-invariants" => (seconds, checker),
             "correct-steps" => (seconds, "steps"),
             "progress" => (seconds, "liveness"),
             "final-logs" => (end, "final logs"),
             _ => (seconds, "invariants"),
         };
-        Some((seconds, oracle.to_owned(), rule.sentence))
+        (seconds, oracle.to_owned(), rule.evidence.clone())
     };
     let first = |(name, checker): (&String, &StoredCheck)| {
         checker
             .broken_rules()
-            .filter_map(|one| of_node(name, one))
+            .map(|one| of_node(name, one))
             .min_by(|one, other| one.0.total_cmp(&other.0))
             .unwrap_or_else(|| {
                 let seconds = checker.figures.found_at_s.unwrap_or(end);

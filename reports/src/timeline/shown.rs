@@ -1,11 +1,11 @@
-//! A story for people: a few lines for the terminal and for Markdown, and tables for a page.
+//! A timeline for people: a few lines for the terminal and for Markdown, and tables for a page.
 
 use maud::{Markup, html};
 use rafture_checker::samples::Sample;
 use rafture_checker::sorting::SharedSort;
 
 use super::logs::LoggedError;
-use super::{Event, NodeState, Source, Story};
+use super::{Event, NodeState, Source, Timeline};
 use crate::page::Column::{Number, Text};
 use crate::page::{markdown, prose, table};
 use crate::text_drawing::plain;
@@ -40,7 +40,7 @@ pub(super) fn status(sample: &Sample) -> String {
     Vec::from_iter(role.into_iter().chain(numbers).chain(hash)).join(", ")
 }
 
-impl Story {
+impl Timeline {
     /// Whether it has more than the violation itself.
     pub(crate) fn has_content(&self) -> bool {
         self.events.len() > 1 || !self.nodes.is_empty() || !self.errors.is_empty()

@@ -6,13 +6,16 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
+use rafture_checker::Anomaly::{
+    self, LostElement, LostOrStale, LostUpdate, LostWrite, NonLinearizable, StaleRead,
+};
+use rafture_checker::counterexample::Counterexample;
 use rafture_checker::effect::Effect;
-use rafture_checker::failure::Failure;
 use rafture_checker::history::{Datum, History, Operation, Outcome, Values};
 
-use super::violations::{LOST_OR_STALE, LOST_WRITE, STALE_READ};
-use crate::fault::FaultSpan;
-use crate::violation::may_have_taken_write;
+use rafture_reports::fault::FaultSpan;
+use rafture_reports::may_have_taken_write;
+use rafture_reports::results::violations::Violation;
 
 /// Fewer keys that were written once say nothing about the other writes.
 const KEPT_MIN: usize = 10;
@@ -20,16 +23,16 @@ const KEPT_MIN: usize = 10;
 const UNSEEN_MAX: usize = 8;
 
 /// What a run knows beside its history.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Circumstances<'a> {
-    pub faults: &'a [FaultSpan],
-    pub serve_within: Duration,
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Circumstances<'a> {
+    pub(super) faults: &'a [FaultSpan],
+    pub(super) serve_within: Duration,
     /// Of the keys that were written once: how many a node has returned at the end,
-    pub kept: usize,
+    pub(super) kept: usize,
     /// whether an earlier read had missed one of those,
-    pub has_late: bool,
+    pub(super) has_late: bool,
     /// and whether one is lost.
-    pub has_lost: bool,
+    pub(super) has_lost: bool,
 }
 
 /// What the history itself says about a missed write.
@@ -44,18 +47,37 @@ enum Fate {
     Unseen,
 }
 
-/// The name of each counterexample of a history.
-pub fn names<'f>(failures: &'f [Failure], history: &History, run: &Circumstances<'_>) -> Vec<&'f str> {
+/// The violations among the counterexamples of a history, and the first counterexample as the report draws it.
+pub(super) fn violations(
+    failures: &[Counterexample],
+    history: &History,
+    run: &Circumstances<'_>,
+) -> (Vec<Violation>, Counterexample) {
+    let (anomalies, mut drawn) = (anomalies(failures, history, run), failures[0].clone());
+    // The checker of histories has less evidence for the choice between these two.
+    if matches!((anomalies[0], &drawn.anomaly), (StaleRead | LostWrite, StaleRead | LostWrite)) {
+        drawn.anomaly = anomalies[0].clone();
+    }
+    (Violation::of_failures(failures, &Vec::from_iter(anomalies.into_iter().map(Anomaly::name))), drawn)
+}
+
+/// The anomaly of each counterexample.
+fn anomalies<'f>(
+    failures: &'f [Counterexample],
+    history: &History,
+    run: &Circumstances<'_>,
+) -> Vec<&'f Anomaly> {
     let mut by_key: HashMap<Datum, Vec<&Operation>> = HashMap::new();
     history.operations.iter().for_each(|operation| by_key.entry(operation.key).or_default().push(operation));
-    let has_missed_read = failures.iter().any(|failure| matches!(own_name(failure), STALE_READ | LOST_WRITE));
+    let has_missed_read =
+        failures.iter().any(|failure| matches!(own_anomaly(failure), StaleRead | LostWrite));
     let fates = Vec::from_iter(failures.iter().map(|failure| {
-        let has_missed = match own_name(failure) {
-            STALE_READ | LOST_WRITE => true,
-            "lost element" => culprit(failure, history).is_some_and(|read| is_read_of_set(history, read)),
+        let has_missed = match own_anomaly(failure) {
+            StaleRead | LostWrite => true,
+            LostElement => culprit(failure, history).is_some_and(|read| is_read_of_set(history, read)),
             // The checker has no name for a missed write that overlaps the next one. Without the other keys, a model of the user may
             // have given this name to something else.
-            "non-linearizable" => (has_missed_read || run.kept > 0) && is_read_of_register(failure),
+            NonLinearizable => (has_missed_read || run.kept > 0) && is_read_of_register(failure),
             _ => failure.anomaly.is_stale_cycle(),
         };
         has_missed.then(|| fate(failure, history, &by_key, run))
@@ -66,32 +88,32 @@ pub fn names<'f>(failures: &'f [Failure], history: &History, run: &Circumstances
     let unseen = failures.iter().zip(&fates).filter(|(_, fate)| **fate == Some(Fate::Unseen));
     let unseen = BTreeSet::from_iter(unseen.map(|(failure, _)| last_write(failure))).len();
     let may_be_late = count(Fate::Seen) > 0 || unseen < UNSEEN_MAX;
-    let name = |(failure, fate): (&'f Failure, &Option<Fate>)| {
+    let name = |(failure, fate): (&'f Counterexample, &Option<Fate>)| {
         // A fault can take a single write, which the other keys would miss.
         let is_calm = || !may_have_taken_write(failure, run.faults);
         match fate {
-            None if own_name(failure) == "lost element" => LOST_WRITE,
-            None => own_name(failure),
-            Some(Fate::Returned) => STALE_READ,
-            Some(Fate::Gone) => LOST_WRITE,
-            Some(_) if run.has_lost => LOST_WRITE,
-            Some(Fate::Seen) if is_calm() => STALE_READ,
-            Some(_) if run.kept >= KEPT_MIN && (reads_are_late || may_be_late && is_calm()) => STALE_READ,
-            Some(_) => LOST_OR_STALE,
+            None if failure.anomaly == LostElement => &LostWrite,
+            None => own_anomaly(failure),
+            Some(Fate::Returned) => &StaleRead,
+            Some(Fate::Gone) => &LostWrite,
+            Some(_) if run.has_lost => &LostWrite,
+            Some(Fate::Seen) if is_calm() => &StaleRead,
+            Some(_) if run.kept >= KEPT_MIN && (reads_are_late || may_be_late && is_calm()) => &StaleRead,
+            Some(_) => &LostOrStale,
         }
     };
     failures.iter().zip(&fates).map(name).collect()
 }
 
-/// The name that the checker has given, without its details in parentheses.
-fn own_name(failure: &Failure) -> &str {
-    match failure.anomaly.name() {
-        LOST_WRITE if failure.operations.iter().any(|one| one.culprit && one.f == "cas") => "lost update",
-        name => name,
+/// The anomaly that the checker has found. If a `cas` has missed the write, an update is lost.
+fn own_anomaly(failure: &Counterexample) -> &Anomaly {
+    match &failure.anomaly {
+        LostWrite if failure.operations.iter().any(|one| one.culprit && one.f == "cas") => &LostUpdate,
+        anomaly => anomaly,
     }
 }
 
-fn is_read_of_register(failure: &Failure) -> bool {
+fn is_read_of_register(failure: &Counterexample) -> bool {
     failure.operations.iter().all(|one| one.f == "read" || !one.culprit && matches!(&*one.f, "write" | "cas"))
 }
 
@@ -100,7 +122,7 @@ fn is_read_of_set(history: &History, operation: &Operation) -> bool {
 }
 
 /// The index of the last write of a counterexample.
-fn last_write(failure: &Failure) -> Option<u32> {
+fn last_write(failure: &Counterexample) -> Option<u32> {
     failure.operations.iter().rfind(|one| !one.culprit && Effect::named(&one.f).writes())?.index
 }
 
@@ -109,17 +131,17 @@ fn operation(history: &History, index: Option<u32>) -> Option<&Operation> {
     history.operations.get(place.ok()?)
 }
 
-fn culprit<'h>(failure: &Failure, history: &'h History) -> Option<&'h Operation> {
+fn culprit<'h>(failure: &Counterexample, history: &'h History) -> Option<&'h Operation> {
     operation(history, failure.operations.iter().find(|one| one.culprit)?.index)
 }
 
 fn fate(
-    failure: &Failure,
+    failure: &Counterexample,
     history: &History,
     by_key: &HashMap<Datum, Vec<&Operation>>,
     run: &Circumstances<'_>,
 ) -> Fate {
-    let by_checker = if own_name(failure) == STALE_READ { Fate::Seen } else { Fate::Unseen };
+    let by_checker = if failure.anomaly == StaleRead { Fate::Seen } else { Fate::Unseen };
     let Some(read) = culprit(failure, history).filter(|read| history.f(read) == "read") else {
         return by_checker;
     };
@@ -166,7 +188,6 @@ mod tests {
     use rafture_checker::models::ModelKind;
 
     use super::*;
-    use crate::results::violations::Violation;
 
     const SECOND: u64 = 1_000_000_000;
     const NO_KEYS: Circumstances<'_> = Circumstances {
@@ -196,7 +217,7 @@ mod tests {
         let history = reader.finish().expect("a history").history;
         let model = if operations.starts_with("add") { ModelKind::Set } else { ModelKind::CasRegister };
         let failures = counterexamples::all(&history, &Question::strongest(model), &Limits::NONE);
-        let found = Violation::of_failures(&failures, &names(&failures, &history, &run));
+        let (found, _) = violations(&failures, &history, &run);
         Vec::from_iter(found.into_iter().map(|one| one.name)).join(", ")
     }
 
@@ -218,7 +239,7 @@ mod tests {
     #[test]
     fn a_write_that_a_later_read_returns_is_not_lost_even_after_a_restart() {
         let (late, faults) = ("write 1; write 2; read 1; read 2", &kill());
-        assert_eq!(named(late, Circumstances { has_lost: true, ..KEPT }), STALE_READ);
+        assert_eq!(named(late, Circumstances { has_lost: true, ..KEPT }), "stale read");
         assert_eq!(named(late, Circumstances { faults, ..NO_KEYS }), "stale read");
     }
 
@@ -226,7 +247,7 @@ mod tests {
     fn the_other_keys_decide_about_a_write_that_was_overwritten() {
         let (unseen, faults) = ("write 1; write 2; read 1; write 3; read 3", &kill());
         for (run, expected) in [
-            (KEPT, STALE_READ),
+            (KEPT, "stale read"),
             (Circumstances { has_lost: true, ..KEPT }, "lost write"),
             (NO_KEYS, "lost or stale"),
             (Circumstances { faults, ..KEPT }, "lost or stale"),
@@ -242,24 +263,29 @@ mod tests {
             let pairs = (1..=count).map(|value| format!("write {value}; write {value}00; read {value}"));
             Vec::from_iter(pairs).join("; ")
         };
-        assert!(named(&skipping(UNSEEN_MAX - 1), KEPT).starts_with(STALE_READ));
-        assert!(named(&skipping(UNSEEN_MAX), KEPT).starts_with(LOST_OR_STALE));
+        assert!(named(&skipping(UNSEEN_MAX - 1), KEPT).starts_with("stale read"));
+        assert!(named(&skipping(UNSEEN_MAX), KEPT).starts_with("lost or stale"));
     }
 
     #[test]
     fn an_element_is_lost_if_a_later_one_has_passed_it_or_its_time_is_over() {
-        assert_eq!(named("add 1; add 2; add 3; read [1,3]", KEPT), LOST_WRITE);
+        assert_eq!(named("add 1; add 2; add 3; read [1,3]", KEPT), "lost write");
         assert_eq!(named("add 1; add 2; read [1]", KEPT), "stale read");
-        assert_eq!(named(&format!("add 1; add 2{}", "; read [1]".repeat(11)), KEPT), LOST_WRITE);
+        assert_eq!(named(&format!("add 1; add 2{}", "; read [1]".repeat(11)), KEPT), "lost write");
     }
 
     #[test]
     fn a_read_that_misses_one_of_two_concurrent_writes_is_stale_too() {
-        let mut failure = crate::sample::invalid_results().failures().remove(0).1;
-        failure.anomaly = "non-linearizable".into();
-        let failures = [failure];
-        let named = [KEPT, NO_KEYS].map(|run| names(&failures, &History::default(), &run)[0]);
-        assert_eq!(named, [STALE_READ, "non-linearizable"]);
+        let operation = |f: &str, culprit: bool| serde_json::json!({ "process": 0, "f": f, "label": "", "invoked_ns": 0, "completed_ns": 1, "culprit": culprit });
+        let operations = serde_json::json!([
+            operation("write", false),
+            operation("write", false),
+            operation("read", true)
+        ]);
+        let operations = serde_json::from_value(operations).expect("operations");
+        let failures = [Counterexample { anomaly: NonLinearizable, operations, ..Counterexample::default() }];
+        let named = [KEPT, NO_KEYS].map(|run| anomalies(&failures, &History::default(), &run)[0]);
+        assert_eq!(named, [&StaleRead, &NonLinearizable]);
     }
 
     #[test]

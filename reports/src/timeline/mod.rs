@@ -1,6 +1,6 @@
-//! The story of a violation: what a maintainer would otherwise piece together from the faults, the statuses, the history and the logs.
+//! The timeline of a violation: what a maintainer would otherwise piece together from the faults, the statuses, the history and the logs.
 //!
-//! A story has only what was recorded, in the order of time. It names no cause. `tell` chooses the events, `logs` reads the lines of the
+//! A timeline has only what was recorded, in the order of time. It names no cause. `tell` chooses the events, `logs` reads the lines of the
 //! nodes, `order` says which violation of a run leads, and `shown` has the forms for people.
 
 pub mod logs;
@@ -12,12 +12,12 @@ use rafture_checker::samples::Sample;
 use serde::{Deserialize, Serialize};
 
 use logs::LoggedError;
-pub use tell::{Sources, add_stories};
+pub use tell::{Sources, add_timelines};
 
 /// What led to one violation in one run. Times are nanoseconds since the start of the run.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Story {
+pub struct Timeline {
     /// The role of the node with the first evidence at that time, and the faults that affected it.
     pub context: Option<String>,
     /// In the order of time.
@@ -27,7 +27,7 @@ pub struct Story {
     pub errors: Vec<LoggedError>,
 }
 
-/// One step of a story.
+/// One step of a timeline.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Event {
     pub time_ns: i64,
@@ -36,7 +36,7 @@ pub struct Event {
     pub text: String,
 }
 
-/// Where an event was recorded. The short form of a story leaves out the later kinds first.
+/// Where an event was recorded. The short form of a timeline leaves out the later kinds first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Source {

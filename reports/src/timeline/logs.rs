@@ -1,4 +1,4 @@
-//! The lines of the nodes that a story quotes: errors and warnings with their counts, and the lines before a violation.
+//! The lines of the nodes that a timeline quotes: errors and warnings with their counts, and the lines before a violation.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -12,7 +12,7 @@ use rafture_checker::sorting::SharedSort;
 use rafture_checker::trace::Role;
 
 use super::shown::{seconds, status};
-use super::{Event, NodeState, Source, Story, logs};
+use super::{Event, NodeState, Source, Timeline, logs};
 use crate::fault::{FaultSpan, LeaderChange};
 use crate::node_log;
 use crate::results::Results;
@@ -20,8 +20,8 @@ use crate::results::violations::{Kind, Violation};
 use crate::violation::circumstances;
 use crate::wording::shortened;
 
-/// So many signatures of a run get a story. Each reads the samples and a log again.
-const STORIES_MAX: usize = 8;
+/// So many signatures of a run get a timeline. Each reads the samples and a log again.
+const TIMELINES_MAX: usize = 8;
 /// The most events of each kind.
 const FAULTS_MAX: usize = 4;
 const LEADERS_MAX: usize = 2;
@@ -59,23 +59,23 @@ struct Teller<'a, 's> {
     until_ns: i64,
 }
 
-/// Gives the first violation of each signature its story.
-pub fn add_stories(results: &mut Results, sources: &Sources<'_>) {
+/// Gives the first violation of each signature its timeline.
+pub fn add_timelines(results: &mut Results, sources: &Sources<'_>) {
     let mut checkers = Vec::from_iter(&results.checkers);
     // The order in which a night takes them.
     checkers.order_by_key(|(_, checker)| checker.counterexample.is_none());
-    let (mut told, mut stories) = (BTreeSet::new(), Vec::new());
+    let (mut told, mut timelines) = (BTreeSet::new(), Vec::new());
     for (place, (name, checker)) in checkers.into_iter().enumerate() {
         let checked = sources.checked.filter(|_| place == 0);
         for (number, one) in checker.found.iter().enumerate() {
-            if told.len() < STORIES_MAX && told.insert((one.signature(), one.excuse.is_some())) {
+            if told.len() < TIMELINES_MAX && told.insert((one.signature(), one.excuse.is_some())) {
                 let drawn = checker.counterexample.as_ref().filter(|_| number == 0);
-                stories.push((name.clone(), number, tell(one, drawn, checked, results, sources)));
+                timelines.push((name.clone(), number, tell(one, drawn, checked, results, sources)));
             }
         }
     }
-    for (name, number, story) in stories {
-        results.checkers.entry(name).and_modify(|checker| checker.found[number].story = Some(story));
+    for (name, number, timeline) in timelines {
+        results.checkers.entry(name).and_modify(|checker| checker.found[number].story = Some(timeline));
     }
 }
 
@@ -85,7 +85,7 @@ fn tell(
     checked: Option<&History>,
     results: &Results,
     sources: &Sources<'_>,
-) -> Story {
+) -> Timeline {
     let accused = one.node.as_deref();
     let span = one.span_ns.clone().or(one.time_ns.map(|time_ns| time_ns..time_ns));
     let end_ns = (results.seconds * 1e9) as u64;
@@ -109,11 +109,11 @@ fn tell(
         nodes.entry(node.clone()).or_insert_with(|| NodeState { node, ..NodeState::default() }).answer =
             Some(answer);
     }
-    let mut story = Story { nodes: nodes.into_values().collect(), errors, ..Story::default() };
+    let mut timeline = Timeline { nodes: nodes.into_values().collect(), errors, ..Timeline::default() };
     if one.time_ns.is_none() {
-        return story;
+        return timeline;
     }
-    story.events = [
+    timeline.events = [
         teller.faults(),
         teller.leaders(),
         changes,
@@ -127,16 +127,16 @@ fn tell(
         }
         _ => (until_ns, format!("`{}` shows", one.signature())),
     };
-    story.events.push(Event { time_ns, source: Source::Violation, node: one.node.clone(), text });
-    story.events.order_by_key(|event| event.time_ns);
+    timeline.events.push(Event { time_ns, source: Source::Violation, node: one.node.clone(), text });
+    timeline.events.order_by_key(|event| event.time_ns);
     let elected = Vec::from_iter(sources.leaders.iter().filter(|leader| leader.term > 0).cloned());
     // The sentence of a counterexample has this already.
-    story.context = witness.filter(|_| failure.is_none()).and_then(|node| {
+    timeline.context = witness.filter(|_| failure.is_none()).and_then(|node| {
         let known =
             circumstances(node, from_ns.cast_unsigned(), sources.faults, &elected, [node, "earlier"])?;
         Some(format!("At {}, {known}", seconds(from_ns)))
     });
-    story
+    timeline
 }
 
 impl Teller<'_, '_> {
@@ -358,8 +358,8 @@ mod tests {
             checked: None,
             samples: &|| Box::new([(1, 9), (2, 10), (8, 12)].map(answer).into_iter()),
         };
-        add_stories(&mut results, &sources);
-        let story = results.leading_story().expect("a story");
+        add_timelines(&mut results, &sources);
+        let timeline = results.leading_timeline().expect("a timeline");
         let expected = "\
 At 2.000 s, n4 had been partitioned for 1.00 s, and n4 was leader of term 3
   0.000 s  n4  leads in term 3
@@ -368,8 +368,8 @@ At 2.000 s, n4 had been partitioned for 1.00 s, and n4 was leader of term 3
   2.100 s  n4  logs: SEVERE cannot delete <b>entry</b> 10
   3.000 s  n4  `rule/durable` shows
 logged 1 time until then, first by n4: SEVERE cannot delete <b>entry</b> 10";
-        assert_eq!(story.lines().join("\n"), expected);
-        let page = story.html().into_string();
+        assert_eq!(timeline.lines().join("\n"), expected);
+        let page = timeline.html().into_string();
         assert!(page.contains("leader, term 3, commit 12") && !page.contains("<b>"), "{page}");
         // The rule shows at n1, but its evidence begins at the partitioned leader.
         let shown = Violation { node: Some("n1".into()), first_node: Some("n4".into()), ..broken };
