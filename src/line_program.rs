@@ -162,7 +162,7 @@ impl Pipes {
             }
             let new = match self.output.read(&mut piece) {
                 Ok(0) if is_last => {
-                    let answer = String::from_utf8_lossy(answer.trim_ascii_end()).into_owned();
+                    let answer = rafture_types::text::decode(answer.trim_ascii_end()).into_owned();
                     let hint = "it must end with the exit code 0, also if it has found violations";
                     // A runtime may take long to free a large history.
                     return self.end(left).map(|()| answer).map_err(|end| (end, hint));
@@ -177,7 +177,7 @@ impl Pipes {
             answer.extend_from_slice(new);
             if !is_last && new.ends_with(b"\n") {
                 self.progress_left = 0;
-                return Ok(String::from_utf8_lossy(answer.trim_ascii_end()).into_owned());
+                return Ok(rafture_types::text::decode(answer.trim_ascii_end()).into_owned());
             }
             if answer.len() > ANSWER_BYTES_MAX {
                 return Err((

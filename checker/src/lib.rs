@@ -111,11 +111,12 @@
 //! - [`assertions`]: what programs assert about themselves;
 //! - [`trace`]: what nodes report about their inner state;
 //! - [`raft`]: the catalogue of Raft's rules, and whether traces and samples of the status follow them;
-//! - [`situations`]: which kinds of states a cluster reached. That is the coverage of a search.
+//! - [`abstract_states`]: which kinds of states a cluster reached. That is the coverage of a search.
 //!
 //! This crate takes long to build, and generic code is compiled once for each use. So searches and explanations reach the model
 //! through trait objects, and all modules share the sorts of [`sorting`].
 
+pub mod abstract_states;
 mod accesses;
 pub mod anomaly;
 pub mod assertions;
@@ -141,7 +142,6 @@ pub mod question;
 pub mod raft;
 mod revisions;
 mod sessions;
-pub mod situations;
 pub mod sorting;
 pub mod statistics;
 pub mod summary;
@@ -157,10 +157,4 @@ pub use counterexample::Counterexample;
 pub use history::{Event, History, Operation};
 pub use lines::ParseError;
 pub use models::{Model, ModelKind};
-// The paths that these two modules had in the releases.
-pub use raft::{samples, traces as invariants};
 pub use verdict::Verdict;
-/// The module [`counterexample`].
-pub mod failure {
-    pub use crate::counterexample::{Counterexample as Failure, ShownOperation as FailureOperation, *};
-}

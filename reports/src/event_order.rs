@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rafture_checker::failure::FailureOperation;
+use rafture_checker::counterexample::ShownOperation;
 use rafture_checker::history::ProcessName;
 
 /// Each invocation and each completion has a column of its own, regardless of the time between them.
@@ -17,7 +17,7 @@ pub(crate) struct EventOrder {
 }
 
 impl EventOrder {
-    pub(crate) fn of(operations: &[FailureOperation]) -> EventOrder {
+    pub(crate) fn of(operations: &[ShownOperation]) -> EventOrder {
         let mut events: Vec<(u64, bool, usize)> = Vec::new();
         for (at, operation) in operations.iter().enumerate() {
             events.push((operation.invoked_ns, false, at));
@@ -62,7 +62,7 @@ fn unit_ns(decimals: usize) -> u64 {
 }
 
 /// The label of a bar: `client 3: write 4`. A question mark stands for an unknown outcome.
-pub(crate) fn label(operation: &FailureOperation) -> String {
+pub(crate) fn label(operation: &ShownOperation) -> String {
     let unknown = if operation.completed_ns.is_none() { " ?" } else { "" };
     format!("{}: {}{unknown}", operation.process.client(), operation.label)
 }
@@ -71,7 +71,7 @@ pub(crate) fn label(operation: &FailureOperation) -> String {
 ///
 /// Returns the row of each operation, and the process of each row.
 pub(crate) fn rows<T: PartialOrd + Copy>(
-    operations: &[FailureOperation],
+    operations: &[ShownOperation],
     extents: &[(T, T)],
 ) -> (Vec<usize>, Vec<ProcessName>) {
     let mut by_process: BTreeMap<&ProcessName, Vec<usize>> = BTreeMap::new();

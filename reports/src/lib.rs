@@ -49,7 +49,7 @@ mod write;
 
 pub use fault::{FaultSpan, LeaderChange};
 pub use index::{Index, IndexError};
-pub use page::{Counterexample, counterexample_html, own_counterexample_html};
+pub use page::{CounterexamplePage, counterexample_html, own_counterexample_html};
 pub use results::Results;
 pub use store::{RunFolder, Store};
 pub use violation::{LostFiles, answer, may_have_taken_write};

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use rafture_checker::failure::{Failure, FailureOperation};
+use rafture_checker::counterexample::{Counterexample, ShownOperation};
 use rafture_checker::history::ProcessName;
 use rafture_checker::sorting::SharedSort;
 
@@ -27,7 +27,7 @@ struct Columns {
 }
 
 /// The drawing, and below it the longest possible order and why it cannot continue. Each line ends with a line feed.
-pub fn drawing(failure: &Failure, screen: Screen) -> String {
+pub fn drawing(failure: &Counterexample, screen: Screen) -> String {
     let mut by_process: BTreeMap<&ProcessName, Vec<usize>> = BTreeMap::new();
     for (at, operation) in failure.operations.iter().enumerate() {
         by_process.entry(&operation.process).or_default().push(at);
@@ -47,7 +47,7 @@ pub fn drawing(failure: &Failure, screen: Screen) -> String {
 }
 
 impl Columns {
-    fn fitting(failure: &Failure, width: usize) -> Columns {
+    fn fitting(failure: &Counterexample, width: usize) -> Columns {
         let mut columns = Columns { order: EventOrder::of(&failure.operations), widths: Vec::new() };
         let spans = columns.order.spans.iter().zip(&failure.operations);
         let mut bars: Vec<_> = spans.map(|(&span, operation)| (span, characters(operation))).collect();
@@ -81,7 +81,12 @@ impl Columns {
         self.widths[..column].iter().sum()
     }
 
-    fn row(&self, failure: &Failure, mut own: Vec<usize>, (screen, margin): (Screen, usize)) -> String {
+    fn row(
+        &self,
+        failure: &Counterexample,
+        mut own: Vec<usize>,
+        (screen, margin): (Screen, usize),
+    ) -> String {
         let (mut row, mut length) = (String::new(), 0);
         own.order_by_key(|&at| self.order.spans[at]);
         for at in own {
@@ -118,11 +123,11 @@ impl Columns {
     }
 }
 
-fn characters(operation: &FailureOperation) -> usize {
+fn characters(operation: &ShownOperation) -> usize {
     operation.label.chars().count()
 }
 
-fn bar(operation: &FailureOperation, width: usize) -> String {
+fn bar(operation: &ShownOperation, width: usize) -> String {
     let room = width.saturating_sub(5);
     let label = plain(&operation.label);
     let label = shortened(&label, if characters(operation) > room { room.saturating_sub(1) } else { room });
@@ -131,7 +136,7 @@ fn bar(operation: &FailureOperation, width: usize) -> String {
     format!("├─ {label} {dashes}{end}")
 }
 
-fn explanation(failure: &Failure, screen: Screen) -> String {
+fn explanation(failure: &Counterexample, screen: Screen) -> String {
     let name = |at: usize| match failure.operations.get(at) {
         Some(operation) => plain(&format!("{} {}", operation.process.client(), operation.label)),
         None => String::new(),
@@ -168,10 +173,10 @@ pub fn plain(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rafture_checker::failure::{LongestOrder, OrderStep, Stuck};
+    use rafture_checker::counterexample::{LongestOrder, OrderStep, Stuck};
 
-    fn operation(process: u64, label: &str, from_ms: u64, until_ms: Option<u64>) -> FailureOperation {
-        FailureOperation {
+    fn operation(process: u64, label: &str, from_ms: u64, until_ms: Option<u64>) -> ShownOperation {
+        ShownOperation {
             process: ProcessName::Number(process),
             f: label.split(' ').next().unwrap_or_default().to_owned(),
             label: label.to_owned(),
@@ -186,8 +191,8 @@ mod tests {
         }
     }
 
-    fn stale_read() -> Failure {
-        Failure {
+    fn stale_read() -> Counterexample {
+        Counterexample {
             key: None,
             anomaly: "stale read".into(),
             sentence: "a sentence".into(),

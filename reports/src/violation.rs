@@ -1,6 +1,6 @@
 //! When a violation happened on the time axis of a run, which node answered, and which nodes crashed.
 
-use rafture_checker::failure::{Failure, FailureOperation};
+use rafture_checker::counterexample::{Counterexample, ShownOperation};
 use rafture_checker::verdict::Verdict;
 
 use crate::fault::{FaultSpan, LeaderChange, restarts_nodes};
@@ -58,7 +58,7 @@ pub struct LostFiles {
 ///
 /// It also names the files in which a power loss may have taken the write. `None` if the history does not name the node.
 pub fn answer(
-    failure: &Failure,
+    failure: &Counterexample,
     faults: &[FaultSpan],
     leaders: &[LeaderChange],
     losses: &[LostFiles],
@@ -106,8 +106,8 @@ pub(crate) fn circumstances(
 
 /// Names the restart that has most probably taken the write which `culprit` misses.
 fn restart_sentence(
-    failure: &Failure,
-    culprit: &FailureOperation,
+    failure: &Counterexample,
+    culprit: &ShownOperation,
     faults: &[FaultSpan],
     losses: &[LostFiles],
 ) -> Option<String> {
@@ -154,14 +154,14 @@ fn kills_later(fault: &FaultSpan) -> bool {
 
 /// When the last acknowledged write of a counterexample began. If it has no such write, its first read counts.
 /// Each operation but `read` counts as a write in this file, because the signatures of stored runs depend on that.
-fn last_write_ns(failure: &Failure) -> Option<u64> {
+fn last_write_ns(failure: &Counterexample) -> Option<u64> {
     let others = || failure.operations.iter().filter(|one| !one.culprit && one.completed_ns.is_some());
     let last_write = others().filter(|one| one.f != "read").map(|one| one.invoked_ns).max();
     last_write.or_else(|| others().map(|one| one.invoked_ns).min())
 }
 
 /// The faults that have restarted nodes between the last acknowledged write of a counterexample and the operation that misses it.
-pub(crate) fn restarts_before<'f>(failure: &Failure, faults: &'f [FaultSpan]) -> Vec<&'f FaultSpan> {
+pub(crate) fn restarts_before<'f>(failure: &Counterexample, faults: &'f [FaultSpan]) -> Vec<&'f FaultSpan> {
     let culprit = failure
         .operations
         .iter()
@@ -179,7 +179,7 @@ pub(crate) fn restarts_before<'f>(failure: &Failure, faults: &'f [FaultSpan]) ->
 }
 
 /// Whether a fault has come between the last acknowledged write of a counterexample and the operation that misses it.
-pub fn may_have_taken_write(failure: &Failure, faults: &[FaultSpan]) -> bool {
+pub fn may_have_taken_write(failure: &Counterexample, faults: &[FaultSpan]) -> bool {
     let read_ns = failure.operations.iter().find(|one| one.culprit).and_then(|culprit| culprit.completed_ns);
     let is_between =
         |fault: &FaultSpan| fault.applied_ns > last_write_ns(failure) && Some(fault.planned_ns) < read_ns;
@@ -188,7 +188,7 @@ pub fn may_have_taken_write(failure: &Failure, faults: &[FaultSpan]) -> bool {
 }
 
 /// Whether the node that has answered was partitioned or paused ever since another node got the last write. It never had that write, so it has not lost it.
-pub(crate) fn was_cut_off(failure: &Failure, faults: &[FaultSpan]) -> bool {
+pub(crate) fn was_cut_off(failure: &Counterexample, faults: &[FaultSpan]) -> bool {
     let completed = || failure.operations.iter().filter(|one| one.completed_ns.is_some());
     let write = completed().filter(|one| !one.culprit && one.f != "read").max_by_key(|one| one.invoked_ns);
     let Some((write, culprit)) = write.zip(completed().find(|one| one.culprit)) else { return false };

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use rafture_checker::consistency::Consistency;
-use rafture_checker::failure::Failure;
+use rafture_checker::counterexample::Counterexample;
 use rafture_checker::verdict::Verdict;
 
 use crate::results::{Results, StoredCheck};
@@ -31,7 +31,8 @@ fn main_sentence(results: &Results) -> String {
     if results.verdict == Verdict::Valid {
         return valid_sentence(results);
     }
-    let violation = |(_, failure): &(&str, Failure)| format!("{}: {}", failure.anomaly, failure.sentence);
+    let violation =
+        |(_, failure): &(&str, Counterexample)| format!("{}: {}", failure.anomaly, failure.sentence);
     let main = match results.verdict {
         Verdict::Invalid => results.failures().first().map(violation),
         Verdict::Unknown => results.interruption().map(str::to_owned),

@@ -11,7 +11,7 @@ use crate::junit;
 use crate::measure::RunHistory;
 use crate::messages;
 use crate::node_log::{self, NodeLog};
-use crate::page::{self, Counterexample, ReportPage};
+use crate::page::{self, CounterexamplePage, ReportPage};
 use crate::plot::{self, RenderError};
 use crate::results::Results;
 use crate::store::{RunFolder, StoreError};
@@ -107,7 +107,7 @@ fn counterexample(run: &RunView<'_>) -> Option<String> {
     ];
     let html =
         if results.is_own(checker) { page::own_counterexample_html } else { page::counterexample_html };
-    Some(html(&Counterexample {
+    Some(html(&CounterexamplePage {
         title: &format!("{} · {}", results.name, results.run),
         verdict: results.verdict,
         facts: &facts,

@@ -265,7 +265,6 @@ impl Case {
         struct Head {
             case: u32,
         }
-        let text = text.trim_start_matches('\u{feff}');
         if let Ok(Head { case }) = serde_json::from_str(text)
             && case != VERSION
         {

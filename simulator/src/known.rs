@@ -54,7 +54,7 @@ pub struct KnownLine<'a> {
 impl KnownLine<'_> {
     /// The lines that have more than a comment, with any kind of line end. Words are separated by spaces and by `separators`.
     pub fn all<'a>(text: &'a str, separators: &[char]) -> impl Iterator<Item = KnownLine<'a>> {
-        let lines = text.trim_start_matches('\u{feff}').lines().flat_map(|line| line.split('\r'));
+        let lines = text.lines().flat_map(|line| line.split('\r'));
         (1..).zip(lines).filter_map(move |(number, text)| {
             let (words, comment) = text.split_once('#').unwrap_or((text, ""));
             let words = words.trim();
@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn signatures_are_read_as_people_save_them() {
-        let text = "\u{feff}# accepted\r\nown-term  # see the tracker\r\n\r\n  \"commit/append\"\r{\"signature\":\"once\",\"steps\":3}";
+        let text = "# accepted\r\nown-term  # see the tracker\r\n\r\n  \"commit/append\"\r{\"signature\":\"once\",\"steps\":3}";
         assert_eq!(signatures(text), Ok(["own-term", "commit/append", "once"].map(String::from).to_vec()));
         for wrong in ["own term", "once with", "library", "onse with kill"] {
             assert!(signatures(&format!("once\n{wrong}")).is_err_and(|error| error.starts_with("2:1: `")));

@@ -132,7 +132,6 @@ impl Remote {
 }
 
 fn parse<'a, T: Deserialize<'a>>(name: &str, line: &'a str) -> Result<T, Stop> {
-    let line = line.trim_start_matches('\u{feff}');
     if line.contains('\n') || !line.trim_start().starts_with('{') {
         let problem = "expected one line with one JSON object; print all else to standard error";
         return Err(wrong(name, problem, line));

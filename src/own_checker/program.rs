@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rafture_checker::failure::{Failure, shortened};
+use rafture_checker::counterexample::{Counterexample, shortened};
 use rafture_checker::history::{History, Operation, Outcome};
 use rafture_reports::text_drawing::plain;
 use rafture_workloads::systems::described::own::Program;
@@ -45,7 +45,7 @@ pub(super) fn violations(
     program: &Program,
     history: &History,
     time_limit: Duration,
-) -> Result<Vec<Failure>, String> {
+) -> Result<Vec<Counterexample>, String> {
     let (_process, mut pipes) = start("check", program).map_err(|error| error.to_string())?;
     let wrong = |what: String| plain(&format!("the check `{}` {what}", program.name));
     let lines = String::from_iter(history.operations.iter().map(|operation| line(history, operation)));
@@ -57,7 +57,7 @@ pub(super) fn violations(
             let hint = format!("print only `{SHAPE}`; other output belongs on standard error");
             wrong(format!("printed `{}`: {error} (hint: {hint})", shortened(output.clone())))
         })?;
-    let mut failures = Vec::<Failure>::new();
+    let mut failures = Vec::<Counterexample>::new();
     for Reported { name, text, operations } in answer.violations {
         if !name.starts_with(char::is_alphabetic) || name.chars().count() > NAME_LETTERS_MAX {
             let hint = "a few words that are the same in each run, such as `lost consumer`";
@@ -81,7 +81,7 @@ pub(super) fn violations(
             operations.drain(SHOWN_MAX - 1..operations.len() - 1);
         }
         let text = plain(&String::from_iter(text.chars().take(TEXT_LETTERS_MAX)));
-        failures.push(Failure::named(&plain(&name), text, history, &operations));
+        failures.push(Counterexample::named(&plain(&name), text, history, &operations));
     }
     Ok(failures)
 }

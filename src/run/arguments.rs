@@ -343,10 +343,12 @@ pub(crate) fn pairs(flag: &str, texts: &[String]) -> Result<BTreeMap<String, Str
 
 /// Reads a file that a person has written.
 pub fn read_text(file: &Path, hint: &'static str) -> Result<String, Error> {
-    let mut text = String::new();
-    let read = File::open(file).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text));
-    let read = read.and_then(|count| {
-        (count as u64 <= FILE_BYTES_MAX).then_some(text).ok_or(io::Error::other("it is too large"))
-    });
-    read.map_err(|source| Error::UnreadableFile(file.to_owned(), source, hint))
+    let mut bytes = Vec::new();
+    let read = File::open(file).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
+    if read.as_ref().is_ok_and(|&count| count as u64 <= FILE_BYTES_MAX) {
+        let text = rafture_types::text::decode_with_comments(&bytes);
+        return text.map_err(|source| Error::UnreadableFile(file.to_owned(), source, ""));
+    }
+    let source = read.err().unwrap_or_else(|| io::Error::other("it is too large"));
+    Err(Error::UnreadableFile(file.to_owned(), source, hint))
 }

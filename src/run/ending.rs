@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::maybe_done;
 use rafture_checker::consistency::Consistency;
 use rafture_checker::models::ModelKind;
-use rafture_checker::samples::Promise;
+use rafture_checker::raft::samples::Promise;
 use rafture_nemesis::cluster::{Cluster, NodeState};
 use rafture_reports::fault::parse_ledger;
 use rafture_workloads::load::{self, Clients, Durability, Replicas, ServiceProof, WriteOnce};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::OptionFuture;
 use rafture_checker::effect::Effect;
-use rafture_checker::samples::Promise;
+use rafture_checker::raft::samples::Promise;
 use rafture_nemesis::admin::ClusterAdmin;
 use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::cluster::{Cluster, DeadThread};

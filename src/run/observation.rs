@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rafture_checker::samples::{Answer, Promise};
+use rafture_checker::raft::samples::{Answer, Promise};
 use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::trigger::OBSERVED;
 use rafture_workloads::observer::{Observer, SAMPLES, Surroundings};

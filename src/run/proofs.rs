@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::Path;
 
-use rafture_checker::samples::Answer;
+use rafture_checker::raft::samples::Answer;
 use rafture_checker::trace::{Role, Trace, TraceBody};
 use rafture_nemesis::fault::steering::Proof;
 use rafture_nemesis::injector::Visit;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use rafture_checker::samples::Promise;
+use rafture_checker::raft::samples::Promise;
 use rafture_nemesis::clock::RunClock;
 use rafture_workloads::load::ServiceProof;
 use rafture_workloads::operation::{Completion, Operation};

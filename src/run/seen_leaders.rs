@@ -6,7 +6,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use rafture_checker::failure::Failure;
+use rafture_checker::counterexample::Counterexample;
 use rafture_reports::fault::LeaderChange;
 use rafture_workloads::systems::Layout;
 use serde::{Deserialize, Serialize};
@@ -69,7 +69,7 @@ pub(crate) fn shown(run: &Path, traced: Vec<LeaderChange>) -> Vec<LeaderChange> 
 }
 
 /// Whether the leaders that were seen tell the leader and its term at the start of the operation that no order explains.
-pub(super) fn are_certain(seen: &[LeaderChange], failure: &Failure) -> bool {
+pub(super) fn are_certain(seen: &[LeaderChange], failure: &Counterexample) -> bool {
     let culprits = failure.operations.iter().filter(|operation| operation.culprit);
     culprits.map(|culprit| culprit.invoked_ns.cast_signed()).all(|began_ns| {
         seen.iter().all(|leader| leader.term > 0 && !(1..DELAY_NS).contains(&(leader.time_ns - began_ns)))

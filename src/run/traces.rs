@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use rafture_checker::assertions::Assertions;
-use rafture_checker::invariants::{self, FinalLog};
+use rafture_checker::raft::traces::{self, FinalLog};
 use rafture_checker::trace::{Trace, TraceEvent, parse_line};
 use rafture_nemesis::cluster::REPLACED;
 use rafture_nemesis::process::{ASSERTIONS, DATA};
@@ -179,5 +179,5 @@ pub(super) fn leaders_in(traces: &BTreeMap<String, impl Trace>, start_ns: u64) -
         node: node.to_owned(),
         term,
     };
-    invariants::leader_changes(traces).into_iter().map(change).collect()
+    traces::leader_changes(traces).into_iter().map(change).collect()
 }

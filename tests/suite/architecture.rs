@@ -18,8 +18,8 @@ const PARTS: [(&str, &[&str]); 17] = [
     ("simulated-node", &["node", "checker", "adaptor", "simulator"]),
     ("nemesis/exact", &[]),
     ("runner", &["nemesis", "workloads", "reports"]),
-    ("coverage", &["nemesis", "reports"]),
-    ("tune/measured", &["nemesis", "reports", "simulated-node"]),
+    ("coverage", &["nemesis", "reports", "types"]),
+    ("tune/measured", &["nemesis", "reports", "simulated-node", "types"]),
     (
         "tune",
         &[

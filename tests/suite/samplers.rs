@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
-use rafture_checker::samples::Sample;
+use rafture_checker::raft::samples::Sample;
 use rafture_checker::trace::Role;
 use rafture_workloads::operation::{Completion, Operation};
 use rafture_workloads::systems::{self, Layout, NodeLayout, Route, Settings, System};

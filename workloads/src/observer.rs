@@ -1,6 +1,6 @@
 //! The observer: asks every node for its state, again and again, and writes the answers to a file.
 //!
-//! [`rafture_checker::samples`] judges them. The checks without a time limit also follow the run, so that it ends at the first violation.
+//! [`rafture_checker::raft::samples`] judges them. The checks without a time limit also follow the run, so that it ends at the first violation.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use rafture_checker::raft::learners::Learners;
-use rafture_checker::samples::{self, Answer, Monitor, Sample};
+use rafture_checker::raft::samples::{self, Answer, Monitor, Sample};
 use rafture_checker::trace::{Role, TraceEvent};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};

@@ -6,7 +6,7 @@
 use std::cmp::Ordering;
 
 use maud::{Markup, PreEscaped, html};
-use rafture_checker::failure::{Failure, FailureOperation, LongestOrder};
+use rafture_checker::counterexample::{Counterexample, LongestOrder, ShownOperation};
 use rafture_checker::history::ProcessName;
 
 use crate::event_order::{self, EventOrder};
@@ -30,7 +30,7 @@ const DIGIT: f64 = 6.3;
 
 /// The drawing, with the position of each operation.
 pub(super) struct Board<'f> {
-    failure: &'f Failure,
+    failure: &'f Counterexample,
     order: EventOrder,
     /// The row of each operation.
     rows: Vec<usize>,
@@ -39,7 +39,7 @@ pub(super) struct Board<'f> {
 }
 
 impl<'f> Board<'f> {
-    pub(super) fn of(failure: &'f Failure) -> Board<'f> {
+    pub(super) fn of(failure: &'f Counterexample) -> Board<'f> {
         let order = EventOrder::of(&failure.operations);
         let mut board = Board { failure, order, rows: Vec::new(), clients: Vec::new() };
         // A label can be longer than its bar. The next operation of the client then needs a row of its own.
@@ -54,7 +54,7 @@ impl<'f> Board<'f> {
     }
 
     /// The drawing. `index` returns the position of an operation in the history of the page, if the page has one.
-    pub(super) fn svg(&self, index: impl Fn(&FailureOperation) -> Option<usize>) -> Markup {
+    pub(super) fn svg(&self, index: impl Fn(&ShownOperation) -> Option<usize>) -> Markup {
         let bottom = self.clients.len() as f64 * ROW + 4.0;
         html! {
             svg viewBox=(format!("0 0 {WIDTH} {}", bottom + 24.0)) role="img" aria-label=(self.failure.sentence) {
@@ -215,7 +215,7 @@ fn tenths(value: f64) -> f64 {
 }
 
 /// The steps of an order as a list, and why the order cannot continue.
-pub(super) fn order_card(failure: &Failure, number: usize, order: &LongestOrder) -> Markup {
+pub(super) fn order_card(failure: &Counterexample, number: usize, order: &LongestOrder) -> Markup {
     let name = |at: usize| match failure.operations.get(at) {
         Some(operation) => format!("{}: {}", operation.process.client(), operation.label),
         None => String::new(),

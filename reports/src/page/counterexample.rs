@@ -5,7 +5,7 @@
 
 use maud::{Markup, PreEscaped, html};
 use rafture_checker::consistency::Consistency;
-use rafture_checker::failure::Failure;
+use rafture_checker::counterexample::Counterexample;
 use rafture_checker::history::History;
 use rafture_checker::verdict::Verdict;
 
@@ -22,7 +22,7 @@ const SCRIPT: &str = include_str!("counterexample.js");
 
 /// The data of the page.
 #[derive(Debug, Clone, Copy)]
-pub struct Counterexample<'a> {
+pub struct CounterexamplePage<'a> {
     /// The source of the history: a file, or a run.
     pub title: &'a str,
     /// The verdict on the history.
@@ -34,7 +34,7 @@ pub struct Counterexample<'a> {
     /// What the history was checked for.
     pub consistency: Consistency,
     /// The violation, if the verdict is invalid.
-    pub failure: Option<&'a Failure>,
+    pub failure: Option<&'a Counterexample>,
     /// The node that answered the operation that no order explains, if it is known.
     pub answer: Option<&'a str>,
     /// All operations.
@@ -46,16 +46,16 @@ pub struct Counterexample<'a> {
 }
 
 /// The page.
-pub fn counterexample_html(of: &Counterexample<'_>) -> String {
+pub fn counterexample_html(of: &CounterexamplePage<'_>) -> String {
     page(of, Some(of.consistency))
 }
 
 /// The page for a workload that a description defines. It names no guarantee, because only the user knows it.
-pub fn own_counterexample_html(of: &Counterexample<'_>) -> String {
+pub fn own_counterexample_html(of: &CounterexamplePage<'_>) -> String {
     page(of, None)
 }
 
-fn page(of: &Counterexample<'_>, guarantee: Option<Consistency>) -> String {
+fn page(of: &CounterexamplePage<'_>, guarantee: Option<Consistency>) -> String {
     let timeline = DrawnHistory::of(of.history, of.failure, of.faults);
     let main = html! {
         (header(of, guarantee))
@@ -76,7 +76,7 @@ fn page(of: &Counterexample<'_>, guarantee: Option<Consistency>) -> String {
     document(&title, &[STYLE, board::STYLE, OWN_STYLE], &main, &data, &[COMMON_SCRIPT, SCRIPT])
 }
 
-fn header(of: &Counterexample<'_>, guarantee: Option<Consistency>) -> Markup {
+fn header(of: &CounterexamplePage<'_>, guarantee: Option<Consistency>) -> Markup {
     html! {
         header class=(of.verdict) {
             p.eyebrow { (of.title) }
@@ -91,7 +91,7 @@ fn header(of: &Counterexample<'_>, guarantee: Option<Consistency>) -> Markup {
     }
 }
 
-fn history(of: &Counterexample<'_>, timeline: &DrawnHistory) -> Markup {
+fn history(of: &CounterexamplePage<'_>, timeline: &DrawnHistory) -> Markup {
     let key = of.failure.and_then(|failure| failure.key.as_ref());
     let key = key.map(|key| key.as_str().map_or_else(|| key.to_string(), str::to_owned));
     html! {
@@ -133,7 +133,7 @@ fn history(of: &Counterexample<'_>, timeline: &DrawnHistory) -> Markup {
     }
 }
 
-fn legend(of: &Counterexample<'_>, timeline: &DrawnHistory) -> Markup {
+fn legend(of: &CounterexamplePage<'_>, timeline: &DrawnHistory) -> Markup {
     html! {
         ul.legend {
             @if of.failure.is_some() {
@@ -183,7 +183,7 @@ mod tests {
         let history = History::of(&events).expect("a history");
         let outcome =
             check(&history, &Question::strongest(ModelKind::Register), &Limits::NONE).expect("a register");
-        counterexample_html(&Counterexample {
+        counterexample_html(&CounterexamplePage {
             title: EVIL,
             verdict: outcome.verdict,
             facts: &[("model", EVIL.to_owned())],

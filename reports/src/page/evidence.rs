@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use rafture_checker::consistency::Consistency;
-use rafture_checker::failure::{Failure, FailureOperation};
+use rafture_checker::counterexample::{Counterexample, ShownOperation};
 use rafture_checker::verdict::Verdict;
 
 use super::Column::{Number, Text};
@@ -60,7 +60,10 @@ pub(super) fn background(answer: Option<&str>, guarantee: Option<Consistency>) -
 /// The drawing of a counterexample, the attempts to order its operations, and the operations as a table.
 ///
 /// `index` returns the position of an operation in the history of the page, if the page has one.
-pub(super) fn explanation(failure: &Failure, index: impl Fn(&FailureOperation) -> Option<usize>) -> Markup {
+pub(super) fn explanation(
+    failure: &Counterexample,
+    index: impl Fn(&ShownOperation) -> Option<usize>,
+) -> Markup {
     let is_untimed = failure.operations.iter().any(|operation| operation.is_untimed);
     let has_unknown = failure.operations.iter().any(|operation| operation.completed_ns.is_none());
     html! {
@@ -92,7 +95,7 @@ pub(super) fn explanation(failure: &Failure, index: impl Fn(&FailureOperation) -
     }
 }
 
-fn operations(failure: &Failure) -> Markup {
+fn operations(failure: &Counterexample) -> Markup {
     let has_lines = failure.operations.iter().any(|operation| operation.line.is_some());
     let columns = [
         Number("client"),
@@ -103,7 +106,7 @@ fn operations(failure: &Failure) -> Markup {
         Number("line"),
     ];
     // A violation may depend on nanoseconds.
-    let time = |operation: &FailureOperation, time_ns: u64| match operation.is_untimed {
+    let time = |operation: &ShownOperation, time_ns: u64| match operation.is_untimed {
         true => format!("event {time_ns}"),
         false => format!("{:.9} s", time_ns as f64 / 1e9),
     };

@@ -18,7 +18,7 @@ mod series;
 mod tables;
 mod timeline;
 
-pub use counterexample::{Counterexample, counterexample_html, own_counterexample_html};
+pub use counterexample::{CounterexamplePage, counterexample_html, own_counterexample_html};
 pub(crate) use document::{Column, facts, figures, folded, frame, prose, table};
 pub use document::{command, document, picture};
 pub(crate) use markdown::summary_markdown;

@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use rafture_checker::failure::{Failure, FailureOperation};
+use rafture_checker::counterexample::{Counterexample, ShownOperation};
 use rafture_checker::history::{Datum, History, Operation, Outcome};
 use serde::Serialize;
 
@@ -64,7 +64,11 @@ struct Band {
 }
 
 impl DrawnHistory {
-    pub(super) fn of(history: &History, failure: Option<&Failure>, faults: &[FaultSpan]) -> DrawnHistory {
+    pub(super) fn of(
+        history: &History,
+        failure: Option<&Counterexample>,
+        faults: &[FaultSpan],
+    ) -> DrawnHistory {
         let operations = around(history, failure);
         let base = operations.first().map_or(0, |operation| operation.invoked_ns);
         let mut timeline =
@@ -85,7 +89,7 @@ impl DrawnHistory {
     }
 
     /// The index of an operation of the counterexample.
-    pub(super) fn index_of(&self, history: &History, bar: &FailureOperation) -> Option<usize> {
+    pub(super) fn index_of(&self, history: &History, bar: &ShownOperation) -> Option<usize> {
         let operation = history.operations.iter().find(|operation| is_same(history, operation, bar))?;
         self.index.iter().position(|&index| index == operation.invoked_at)
     }
@@ -113,7 +117,7 @@ impl DrawnHistory {
         self.index.push(operation.invoked_at);
     }
 
-    fn mark(&mut self, history: &History, operations: &[Operation], failure: Option<&Failure>) {
+    fn mark(&mut self, history: &History, operations: &[Operation], failure: Option<&Counterexample>) {
         for bar in failure.iter().flat_map(|failure| &failure.operations) {
             if let Some(index) = operations.iter().position(|operation| is_same(history, operation, bar)) {
                 self.shrunk.push(index);
@@ -125,7 +129,7 @@ impl DrawnHistory {
     }
 }
 
-fn is_same(history: &History, operation: &Operation, bar: &FailureOperation) -> bool {
+fn is_same(history: &History, operation: &Operation, bar: &ShownOperation) -> bool {
     match bar.index {
         Some(index) => operation.invoked_at == index,
         None => history.process_name(operation) == bar.process && operation.invoked_ns == bar.invoked_ns,
@@ -133,7 +137,7 @@ fn is_same(history: &History, operation: &Operation, bar: &FailureOperation) -> 
 }
 
 /// The operations around the violation, at most as many as the page can draw.
-fn around<'h>(history: &'h History, failure: Option<&Failure>) -> &'h [Operation] {
+fn around<'h>(history: &'h History, failure: Option<&Counterexample>) -> &'h [Operation] {
     let all = &history.operations[..];
     let bars = failure.map_or(&[][..], |failure| &failure.operations);
     let culprit = bars.iter().find(|bar| bar.culprit).or(bars.last());

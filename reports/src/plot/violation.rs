@@ -3,7 +3,7 @@
 //! A bar is the time in which the operation may have taken effect. The operation that no order explains has its own colour.
 //! A bar without right end has an unknown outcome: the operation may take effect at any later time.
 
-use rafture_checker::failure::{Failure, FailureOperation};
+use rafture_checker::counterexample::{Counterexample, ShownOperation};
 
 use super::axis::Axis;
 use super::bands::Bands;
@@ -21,17 +21,17 @@ const SIZE: f64 = 12.0;
 const CLOSED: Color = Color(173, 208, 232);
 const OPEN: Color = Color(226, 232, 240);
 
-pub(super) fn scene(failure: &Failure, bands: &Bands<'_>) -> Scene {
+pub(super) fn scene(failure: &Counterexample, bands: &Bands<'_>) -> Scene {
     let operations = &failure.operations;
     let span = time_span(operations, bands.end_ns);
     let time = time_axis(span);
     let place = |time_ns: u64| time.place(time_ns as f64, (LEFT, RIGHT));
-    let bar = |operation: &FailureOperation| {
+    let bar = |operation: &ShownOperation| {
         let until = operation.completed_ns.map_or(WIDTH, place);
         (place(operation.invoked_ns), until)
     };
     // The next operation of a row also leaves space for the label.
-    let extent = |operation: &FailureOperation| {
+    let extent = |operation: &ShownOperation| {
         let (from, until) = bar(operation);
         (from, until.max(label_extent(operation, (from, until)).1) + 4.0)
     };
@@ -52,7 +52,7 @@ pub(super) fn scene(failure: &Failure, bands: &Bands<'_>) -> Scene {
     scene
 }
 
-fn heading(operations: &[FailureOperation]) -> Heading<'static> {
+fn heading(operations: &[ShownOperation]) -> Heading<'static> {
     let mut legend = vec![("no order explains this result".to_owned(), Look::Square, ALARM)];
     if operations.iter().any(|operation| operation.completed_ns.is_none()) {
         legend.push(("unknown outcome".to_owned(), Look::Square, OPEN));
@@ -61,7 +61,7 @@ fn heading(operations: &[FailureOperation]) -> Heading<'static> {
 }
 
 /// The time span of the operations, with a margin in which bars without end are visible.
-fn time_span(operations: &[FailureOperation], end_ns: u64) -> (u64, u64) {
+fn time_span(operations: &[ShownOperation], end_ns: u64) -> (u64, u64) {
     let invoked_ns = || operations.iter().map(|operation| operation.invoked_ns);
     let completed_ns = operations.iter().filter_map(|operation| operation.completed_ns);
     let from_ns = invoked_ns().min().unwrap_or(0);
@@ -71,7 +71,7 @@ fn time_span(operations: &[FailureOperation], end_ns: u64) -> (u64, u64) {
 }
 
 /// The label is inside the bar if it fits. Otherwise it is at the right, or at the left if there is not enough space.
-fn label_extent(operation: &FailureOperation, (from, until): (f64, f64)) -> (f64, f64) {
+fn label_extent(operation: &ShownOperation, (from, until): (f64, f64)) -> (f64, f64) {
     let width = text_width(&label(operation), SIZE);
     let start = if width + 10.0 <= until - from {
         from + 5.0
@@ -83,7 +83,7 @@ fn label_extent(operation: &FailureOperation, (from, until): (f64, f64)) -> (f64
     (start, start + width)
 }
 
-fn paint_operation(scene: &mut Scene, operation: &FailureOperation, (from, until): (f64, f64), y: f64) {
+fn paint_operation(scene: &mut Scene, operation: &ShownOperation, (from, until): (f64, f64), y: f64) {
     let width = (until - from).max(2.0);
     let color = match operation.completed_ns {
         _ if operation.culprit => ALARM,

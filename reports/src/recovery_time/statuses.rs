@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use rafture_checker::samples::Answer;
+use rafture_checker::raft::samples::Answer;
 use rafture_checker::trace::{Role, TraceBody, TraceEvent};
 
 use crate::measure::quantile;

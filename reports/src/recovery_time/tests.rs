@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rafture_checker::samples::Answer;
+use rafture_checker::raft::samples::Answer;
 use rafture_checker::write_gaps::WriteGaps;
 use serde_json::json;
 

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use rafture_checker::failure::Failure;
+use rafture_checker::counterexample::Counterexample;
 use serde::{Deserialize, Serialize};
 
 use super::signatures::distinguished;
@@ -142,7 +142,7 @@ impl Violation {
     }
 
     /// The earliest violation of each name among the counterexamples of one history. `names` has one for each.
-    pub fn of_failures(failures: &[Failure], names: &[&str]) -> Vec<Violation> {
+    pub fn of_failures(failures: &[Counterexample], names: &[&str]) -> Vec<Violation> {
         let mut all = Vec::<Violation>::new();
         for (failure, &name) in failures.iter().zip(names) {
             let culprit = failure.operations.iter().find(|one| one.culprit).or(failure.operations.last());

@@ -8,7 +8,7 @@ pub(crate) mod order;
 mod shown;
 mod tell;
 
-use rafture_checker::samples::Sample;
+use rafture_checker::raft::samples::Sample;
 use serde::{Deserialize, Serialize};
 
 use logs::LoggedError;

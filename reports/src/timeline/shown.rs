@@ -1,7 +1,7 @@
 //! A timeline for people: a few lines for the terminal and for Markdown, and tables for a page.
 
 use maud::{Markup, html};
-use rafture_checker::samples::Sample;
+use rafture_checker::raft::samples::Sample;
 use rafture_checker::sorting::SharedSort;
 
 use super::logs::LoggedError;

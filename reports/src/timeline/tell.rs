@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use rafture_checker::counterexample::{Counterexample, ShownOperation};
 use rafture_checker::effect::Effect;
-use rafture_checker::failure::{Failure, FailureOperation};
 use rafture_checker::history::{History, Outcome};
-use rafture_checker::samples::Answer;
+use rafture_checker::raft::samples::Answer;
 use rafture_checker::sorting::SharedSort;
 use rafture_checker::trace::Role;
 
@@ -81,7 +81,7 @@ pub fn add_timelines(results: &mut Results, sources: &Sources<'_>) {
 
 fn tell(
     one: &Violation,
-    failure: Option<&Failure>,
+    failure: Option<&Counterexample>,
     checked: Option<&History>,
     results: &Results,
     sources: &Sources<'_>,
@@ -258,11 +258,11 @@ impl Teller<'_, '_> {
 }
 
 /// The accused operation of a counterexample, and the last ones beside it.
-fn operations(failure: &Failure) -> Vec<Event> {
+fn operations(failure: &Counterexample) -> Vec<Event> {
     let mut all = Vec::from_iter(&failure.operations);
     all.order_by_key(|one| Reverse((one.culprit, one.invoked_ns)));
     let key = failure.key.as_ref().map(|key| format!(" on {key}")).unwrap_or_default();
-    let event = |one: &FailureOperation| {
+    let event = |one: &ShownOperation| {
         let label = shortened(&one.label, DETAIL_CHARACTERS);
         let outcome = match one.completed_ns {
             _ if one.culprit => ", which no order explains",
@@ -280,7 +280,7 @@ fn operations(failure: &Failure) -> Vec<Event> {
 }
 
 /// By node: see [`NodeState::answer`].
-fn answers(failure: &Failure, history: &History) -> BTreeMap<String, (i64, String)> {
+fn answers(failure: &Counterexample, history: &History) -> BTreeMap<String, (i64, String)> {
     let culprit = failure.operations.iter().find(|one| one.culprit).and_then(|one| one.index);
     // An answer from before the missed operation could not have been another one.
     let since_ns = failure.operations.iter().filter(|one| !one.culprit).map(|one| one.invoked_ns).max();
@@ -300,7 +300,7 @@ fn answers(failure: &Failure, history: &History) -> BTreeMap<String, (i64, Strin
         }
     }
     let answer = |(node, read): (&str, _)| {
-        let FailureOperation { label, completed_ns, .. } = FailureOperation::of(history, read);
+        let ShownOperation { label, completed_ns, .. } = ShownOperation::of(history, read);
         (
             node.to_owned(),
             (completed_ns.unwrap_or(0).cast_signed(), shortened(&label, DETAIL_CHARACTERS).into_owned()),

@@ -10,7 +10,7 @@ use rafture_checker::history::{Event, EventKind, History, Process};
 use rafture_checker::models::ModelKind;
 use rafture_reports::measure::RunHistory;
 use rafture_reports::{
-    Counterexample, FaultSpan, LeaderChange, RunFolder, RunView, counterexample_html, write_reports,
+    CounterexamplePage, FaultSpan, LeaderChange, RunFolder, RunView, counterexample_html, write_reports,
 };
 use serde_json::{Value, json};
 use skipped_tests::skip;
@@ -116,7 +116,7 @@ fn page() -> String {
     let outcome =
         check(&history, &Question::strongest(ModelKind::Register), &Limits::NONE).expect("registers");
     assert!(outcome.failure.is_some(), "the read is stale");
-    counterexample_html(&Counterexample {
+    counterexample_html(&CounterexamplePage {
         title: "a stale read",
         verdict: outcome.verdict,
         facts: &[],

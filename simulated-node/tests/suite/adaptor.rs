@@ -68,7 +68,7 @@ fn a_case_gets_smaller_and_repeats_from_its_text() {
     // A cut, a write at the new leader, and a read at the old one.
     assert!(small.case.size() <= 5, "{}", small.case);
     let text = small.case.to_string();
-    let case = Case::parse(&format!("\u{feff}{}", text.replace('\n', "\r\n"))).expect("a case");
+    let case = Case::parse(&text.replace('\n', "\r\n")).expect("a case");
     let [one, other] = [(); 2].map(|()| play(&mut host, &subject, &case, true).expect("a run"));
     assert!(one.events == other.events && one.violation == Some(small.violation));
     replay(BuiltIn::new(Rules::ALL), &text);

@@ -36,10 +36,7 @@ pub(super) struct AcceptArguments {
 /// The lines of this file, or of the usual one if that exists.
 pub(crate) fn read(file: Option<&Path>) -> Result<Vec<Accepted>, Error> {
     match file.or(Some(Path::new(USUAL_FILE)).filter(|file| file.exists())) {
-        Some(file) => parse(
-            file,
-            &read_text(file, " (hint: a text file in UTF-8; `rafture campaign accept` makes one)")?,
-        ),
+        Some(file) => parse(file, &read_text(file, " (hint: `rafture campaign accept` makes one)")?),
         None => Ok(Vec::new()),
     }
 }
@@ -106,7 +103,7 @@ mod tests {
             read(clean).map(|all| (all[0].reason.clone(), all[1].with.len())),
             Ok(("issue #7".into(), 2))
         );
-        for saved in [format!("\u{feff}{clean}"), clean.replace('\n', " \r\n"), clean.replace('\n', "\r")] {
+        for saved in [clean.replace('\n', " \r\n"), clean.replace('\n', "\r")] {
             assert_eq!(read(&saved), read(clean));
         }
         for wrong in ["a/b", "stale read # x", "a/b kill # x", "a/b with # x", "a/* # x"] {

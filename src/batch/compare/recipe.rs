@@ -54,7 +54,7 @@ fn system_here(stored: &Arguments, run: &Path, typed: &[Flag]) -> Result<String,
         return Ok(name);
     }
     let mut ends = std::iter::successors(Some(file), |path| Some(path.split_once('/')?.1));
-    let same = ends.find(|end| std::fs::read_to_string(end).is_ok_and(|here| here == text));
+    let same = ends.find(|end| crate::run::read_text(Path::new(end), "").is_ok_and(|here| here == text));
     let given = typed.iter().find(|flag| flag.name == "system").map(|flag| flag.value.clone());
     given.or(same.map(|end| name.replacen(file, end, 1))).ok_or_else(|| {
         Error::Argument(format!("the run has used `{file}`, which does not exist here (hint: --system names that description in this checkout)"))

@@ -22,7 +22,7 @@ use rafture_checker::history::{Datum, FieldMap, Format, History, ParsedHistory};
 use rafture_checker::models::ModelKind;
 use rafture_checker::verdict::Verdict;
 use rafture_reports::text_drawing::{drawing, plain};
-use rafture_reports::{Counterexample, counterexample_html, own_counterexample_html};
+use rafture_reports::{CounterexamplePage, counterexample_html, own_counterexample_html};
 use serde_json::json;
 
 use super::history::witness_file;
@@ -413,7 +413,7 @@ fn write_page(path: &Path, file: &Path, answer: &Answer, arguments: &CheckArgume
     let flags = format!("--model {} --consistency {}", outcome.model, outcome.consistency);
     let command = format!("rafture check {title}{map} {}", answer.flags.as_ref().unwrap_or(&flags));
     let html = if answer.flags.is_some() { own_counterexample_html } else { counterexample_html };
-    let page = html(&Counterexample {
+    let page = html(&CounterexamplePage {
         title: &title,
         verdict: outcome.verdict,
         facts: &facts,

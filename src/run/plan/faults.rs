@@ -4,7 +4,7 @@ use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
-use rafture_checker::samples::Promise;
+use rafture_checker::raft::samples::Promise;
 use rafture_nemesis::disk;
 use rafture_nemesis::fault::{Available, FaultSpec, Simulated, Vocabulary};
 use rafture_nemesis::hosts::{Hosts, NetworkChoice};

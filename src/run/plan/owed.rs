@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use rafture_checker::samples::Promise;
+use rafture_checker::raft::samples::Promise;
 use rafture_nemesis::fault::Simulated;
 use rafture_nemesis::schedule::default_faults;
 use rafture_workloads::systems::{AdminCommand, System};

@@ -109,7 +109,7 @@ impl RunPlan {
 
     /// A description can also pass a value in a request after the start, which no launch shows.
     fn describes(&self, placeholder: &str) -> bool {
-        std::fs::read_to_string(self.arguments.system.without_version())
+        crate::run::read_text(std::path::Path::new(self.arguments.system.without_version()), "")
             .is_ok_and(|text| text.contains(placeholder))
     }
 }

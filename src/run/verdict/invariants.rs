@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use rafture_checker::invariants::{self, Circumstances};
 use rafture_checker::raft::samples::Promise;
+use rafture_checker::raft::traces::{self, Circumstances};
 use rafture_checker::summary::ReasonKind;
 use rafture_checker::verdict::Verdict;
 use rafture_reports::counted;
@@ -53,7 +53,7 @@ fn check_traces(traces: &Traces, evidence: &Evidence) -> Check {
             false => BTreeMap::new(),
         },
     };
-    let outcome = invariants::check(traces, &circumstances);
+    let outcome = traces::check(traces, &circumstances);
     // What follows a bad line is missing, and that can look like a violation. Our own node writes such a line only on a full disk.
     if let Some(error) = traces.values().find_map(|trace| trace.error.get()).filter(|_| !evidence.is_built_in)
     {

@@ -96,7 +96,7 @@ fn without_restarts(evidence: &Evidence) -> Option<Outcome> {
 }
 
 /// The machine can excuse a violation only if its check has a time limit.
-fn judged(broken: &samples::Violation, evidence: &Evidence) -> Violation {
+fn judged(broken: &samples::BrokenPromise, evidence: &Evidence) -> Violation {
     use Promise::{Calm, CatchUp, CheckQuorum, Members, PreVote, Transfer};
     /// A violation with a single time was caused in about this time around it.
     const AROUND_NS: u64 = 1_000_000_000;

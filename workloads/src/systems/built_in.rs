@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use rafture_checker::samples::Promises;
+use rafture_checker::raft::samples::Promises;
 
 use super::sql::Dialect;
 use super::{

@@ -52,7 +52,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use rafture_checker::samples::Sample;
+use rafture_checker::raft::samples::Sample;
 use tokio::time::{Instant, timeout};
 
 use crate::bench::BenchConnection;

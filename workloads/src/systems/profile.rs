@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use rafture_checker::samples::{Promise, Promises};
+use rafture_checker::raft::samples::{Promise, Promises};
 
 use super::AdminCommand;
 use super::described::operator::{DescribedFault, LogFacts};

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rafture_checker::samples::Promises;
+use rafture_checker::raft::samples::Promises;
 use rafture_types::topology::Topology;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};

@@ -223,7 +223,6 @@ impl System {
 
     /// An error begins with `line:column: `.
     fn parse(id: &str, text: &str) -> Result<System, String> {
-        let text = text.trim_start_matches('\u{feff}');
         let at = |place: usize, problem: &str| format!("{}: {}", Position::of(text, place), plain(problem));
         let system: System = toml::from_str(text)
             .map_err(|error| at(error.span().map_or(0, |span| span.start), error.message()))?;
@@ -370,7 +369,7 @@ mod tests {
     #[test]
     fn a_wrong_file_is_refused_with_its_place() {
         let right = "system = 'x'\nadaptor = 'lab'\n[[bug]]\nid = 'one'\nbad = '1'\nsource = ''\nwhat = ''\nsignature = 'vote'\n";
-        assert!(System::parse("x", &format!("\u{feff}{}", right.replace('\n', "\r\n"))).is_ok());
+        assert!(System::parse("x", &right.replace('\n', "\r\n")).is_ok());
         for (old, new, message) in [
             ("'vote'", "'('", "8:13: `(` is no regular expression"),
             ("signature", "signatur", "8:1: unknown field `signatur`"),

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::mem::discriminant;
 use std::time::Duration;
 
+use rafture_checker::abstract_states::{AbstractState, Sighting};
 use rafture_checker::check::{self, Limits, Question};
 use rafture_checker::history::{EventKind, History};
 use rafture_checker::liveness::{self, AffectedSpan};
-use rafture_checker::situations::{Sighting, Situation};
 use rafture_checker::sorting::SharedSort;
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::fault::Simulated;
@@ -67,7 +67,7 @@ pub struct Outcome {
     /// Virtual time that passed.
     pub simulated: Duration,
     /// The situations that the cluster reached.
-    pub situations: BTreeMap<Situation, Sighting>,
+    pub situations: BTreeMap<AbstractState, Sighting>,
     /// One line for each event, if the run was traced.
     pub trace: Vec<String>,
 }

@@ -11,7 +11,7 @@
 use std::sync::Arc;
 
 use crate::guide::{Coverage, Place, Variation};
-use rafture_checker::situations::{Sighting, Situation};
+use rafture_checker::abstract_states::{AbstractState, Sighting};
 use rafture_nemesis::fault::NodeNumber;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -45,7 +45,7 @@ pub struct Search {
     strategy: Strategy,
     first: u64,
     planned: u64,
-    coverage: Coverage<Situation, Arc<Plan>>,
+    coverage: Coverage<AbstractState, Arc<Plan>>,
     random: ChaCha8Rng,
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Answer, Sample};
-use crate::situations::{Membership, NodeState, Situations, Writing};
+use crate::abstract_states::{AbstractStates, Membership, NodeState, Writing};
 use crate::trace::{Role, TraceBody};
 
 /// A node counts as down if it has not answered for this long.
@@ -49,8 +49,8 @@ fn writing(before: &Sample, now: &Sample) -> Writing {
 }
 
 /// The situations that these answers show. `nodes` are the names of all nodes.
-pub fn situations(answers: &mut dyn Iterator<Item = Answer>, nodes: &[String]) -> Situations {
-    let mut situations = Situations::default();
+pub fn situations(answers: &mut dyn Iterator<Item = Answer>, nodes: &[String]) -> AbstractStates {
+    let mut situations = AbstractStates::default();
     let mut known: BTreeMap<usize, (Answer, NodeState)> = BTreeMap::new();
     for now in answers {
         let Some(node) = nodes.iter().position(|name| *name == now.node) else { continue };

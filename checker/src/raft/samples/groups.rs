@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::{
-    Answer, Checker, Circumstances, Disturbance, Harm, Monitor, Outcome, Promise, Promises, SEEN_MIN,
-    VIOLATIONS_MAX, Violation,
+    Answer, BrokenPromise, Checker, Circumstances, Disturbance, Harm, Monitor, Outcome, Promise, Promises,
+    SEEN_MIN, VIOLATIONS_MAX,
 };
 use crate::sorting::{SharedSort, inserted};
 
@@ -41,7 +41,7 @@ struct Checks<'c> {
     later: &'c [Period],
     monitor: Monitor,
     periods: Vec<(Range<u64>, Checker<'c>)>,
-    violations: Vec<Violation>,
+    violations: Vec<BrokenPromise>,
 }
 
 /// Checks the answers about these groups. The nodes and the promises of `circumstances` are replaced by those of each group.
@@ -132,9 +132,9 @@ fn steady_periods(group: &Group, all: &Circumstances) -> Vec<(Range<u64>, Circum
 }
 
 /// The first few violations of each promise, each once.
-fn earliest(mut all: Vec<Violation>) -> Vec<Violation> {
+fn earliest(mut all: Vec<BrokenPromise>) -> Vec<BrokenPromise> {
     all.order_by_key(|one| one.times_ns.iter().copied().max().unwrap_or(0));
-    let mut kept: Vec<Violation> = Vec::new();
+    let mut kept: Vec<BrokenPromise> = Vec::new();
     for violation in all {
         let mut same = kept.iter().filter(|one| one.invariant == violation.invariant);
         if same.clone().count() < VIOLATIONS_MAX && same.all(|one| one.sentence != violation.sentence) {
@@ -144,14 +144,14 @@ fn earliest(mut all: Vec<Violation>) -> Vec<Violation> {
     kept
 }
 
-impl Violation {
+impl BrokenPromise {
     /// Failed transfers are counted for the whole cluster.
-    fn in_group(self, group: &str) -> Violation {
+    fn in_group(self, group: &str) -> BrokenPromise {
         if self.invariant == Promise::Transfer {
             return self;
         }
         let sentence = format!("in the group `{group}`, {}", self.sentence);
-        Violation { sentence, group: Some(group.into()), ..self }
+        BrokenPromise { sentence, group: Some(group.into()), ..self }
     }
 }
 

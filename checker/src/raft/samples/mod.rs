@@ -139,7 +139,7 @@ impl Answer {
 
 /// A promise that was broken.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Violation {
+pub struct BrokenPromise {
     /// The promise.
     pub invariant: Promise,
     /// The nodes whose answers show it. The first one broke the promise.
@@ -154,14 +154,14 @@ pub struct Violation {
 }
 
 #[derive(Default)]
-struct Violations(Vec<Violation>);
+struct Violations(Vec<BrokenPromise>);
 
 impl Violations {
     fn add(&mut self, invariant: Promise, sources: &[(&str, u64)], sentence: String) {
         let mut same = self.0.iter().filter(|violation| violation.invariant == invariant);
         if same.clone().count() < VIOLATIONS_MAX && same.all(|violation| violation.sentence != sentence) {
             let (nodes, times_ns) = sources.iter().map(|&(node, time)| (node.to_owned(), time)).unzip();
-            self.0.push(Violation { invariant, nodes, times_ns, sentence, group: None });
+            self.0.push(BrokenPromise { invariant, nodes, times_ns, sentence, group: None });
         }
     }
 }
@@ -257,7 +257,7 @@ pub struct Outcome {
     pub deposed_leaders: usize,
     /// The first few violations of each promise.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub violations: Vec<Violation>,
+    pub violations: Vec<BrokenPromise>,
 }
 
 /// Checks the answers of all nodes, which come in the order of their arrival.
@@ -355,7 +355,7 @@ fn check_transfers(circumstances: &Circumstances, violations: &mut Violations) {
         let sentence =
             format!("{count} of {all} leadership transfers failed although all nodes were healthy");
         let times_ns = vec![failed[0].time.start];
-        violations.0.push(Violation {
+        violations.0.push(BrokenPromise {
             invariant: Promise::Transfer,
             nodes: Vec::new(),
             times_ns,

@@ -12,7 +12,7 @@ use hashbrown::HashMap;
 use rafture_types::topology::Topology;
 
 use super::majority::{Lacked, Majority, Reached};
-use super::{Answer, Promise, Promises, Sample, Violation, Violations};
+use super::{Answer, BrokenPromise, Promise, Promises, Sample, Violations};
 use crate::raft::learners::Learners;
 use crate::trace::Role;
 
@@ -90,7 +90,7 @@ impl Monitor {
     }
 
     /// The first few violations of each promise, in the order in which they were found.
-    pub fn violations(&self) -> &[Violation] {
+    pub fn violations(&self) -> &[BrokenPromise] {
         &self.violations.0
     }
 

@@ -53,7 +53,7 @@ impl Run {
         self
     }
 
-    fn violations(&self, change: impl FnOnce(&mut Circumstances)) -> Vec<Violation> {
+    fn violations(&self, change: impl FnOnce(&mut Circumstances)) -> Vec<BrokenPromise> {
         let mut circumstances = Circumstances {
             nodes: ["n1", "n2", "n3"].map(String::from).into(),
             promises: Promises::all(),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
 
-use rafture_checker::samples::Sample;
+use rafture_checker::raft::samples::Sample;
 use rafture_checker::trace::Role;
 use tokio::net::TcpStream;
 use tokio::runtime::{self, Handle};

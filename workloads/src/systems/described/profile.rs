@@ -1,6 +1,6 @@
 //! The properties of a described system, from its plan.
 
-use rafture_checker::samples::Promises;
+use rafture_checker::raft::samples::Promises;
 
 use super::file::Description;
 use super::file::expression::shown;

@@ -7,7 +7,7 @@ mod own_operations;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rafture_checker::samples::Promise;
+use rafture_checker::raft::samples::Promise;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 

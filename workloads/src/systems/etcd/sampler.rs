@@ -7,7 +7,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use rafture_checker::samples::{Promise, Promises, Sample};
+use rafture_checker::raft::samples::{Promise, Promises, Sample};
 use rafture_checker::trace::Role;
 use serde::Deserialize;
 use tokio::time::Instant;

@@ -87,7 +87,7 @@ fn text_of(path: &Path) -> Result<String, String> {
         .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
         .map_err(|error| error.to_string())?;
     // A comment can have any encoding.
-    let text = String::from_utf8_lossy(&bytes);
+    let text = rafture_types::text::decode(&bytes);
     let code = text.lines().flat_map(|line| line.split("//").next().unwrap_or_default().bytes());
     let mut depths = code.scan(0, |depth: &mut usize, byte| {
         *depth = (*depth + usize::from(byte == b'{')).saturating_sub(usize::from(byte == b'}'));
@@ -95,12 +95,13 @@ fn text_of(path: &Path) -> Result<String, String> {
     });
     if bytes.len() as u64 > FILE_BYTES_MAX {
         Err("it has more than 4 MiB".into())
-    } else if bytes.contains(&0) {
-        Err("it is binary or UTF-16 (hint: save the `.proto` file as UTF-8)".into())
+    } else if text.contains('\0') {
+        Err("it is binary, or UTF-16 without a byte order mark (hint: save the `.proto` file as UTF-8)"
+            .into())
     } else if depths.any(|depth| depth > NESTING_MAX) {
         Err(format!("it has more than {NESTING_MAX} levels of nesting"))
     } else {
-        Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n"))
+        Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
     }
 }
 

@@ -7,7 +7,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use rafture_checker::samples::Sample;
+use rafture_checker::raft::samples::Sample;
 use rafture_checker::trace::Role;
 
 use super::super::{Boxed, NodeLayout, Sampler};

@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use rafture_checker::samples::{Promise, Promises, Sample};
+use rafture_checker::raft::samples::{Promise, Promises, Sample};
 use rafture_checker::trace::Role;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

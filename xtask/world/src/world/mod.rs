@@ -9,9 +9,9 @@ mod records;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use rafture_checker::abstract_states::AbstractStates;
 use rafture_checker::history::Event;
 use rafture_checker::liveness::AffectedSpan;
-use rafture_checker::situations::Situations;
 use rafture_node::raft::{Message, NodeId};
 use rafture_node::replica::Request;
 use rafture_node::resp::Reply;
@@ -52,7 +52,7 @@ pub(crate) struct World {
     pub(crate) trace: Trace,
     pub(crate) history: Vec<Event>,
     pub(crate) records: Records,
-    pub(crate) situations: Situations,
+    pub(crate) situations: AbstractStates,
     /// Which nodes could not be relied on, and when.
     pub(crate) affected: Vec<AffectedSpan>,
     /// Since when the cluster may have other voters than at the start.
@@ -143,7 +143,7 @@ impl World {
             latest_submission: 0,
             busy_until: 0,
             records: Records::default(),
-            situations: Situations::default(),
+            situations: AbstractStates::default(),
             queue: Queue::EMPTY,
             outgoing: Vec::new(),
             delayed: Vec::new(),

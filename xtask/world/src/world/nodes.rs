@@ -1,7 +1,7 @@
 //! What happens to nodes: they start and crash, receive messages and requests, and write to disk.
 
+use rafture_checker::abstract_states::{Membership, NodeState, Writing};
 use rafture_checker::liveness::AffectedSpan;
-use rafture_checker::situations::{Membership, NodeState, Writing};
 use rafture_checker::trace::Role as TraceRole;
 use rafture_node::raft::{Body, Message, Raft, RequestId, Role};
 use rafture_node::replica::{Effect, Request};

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use rafture_checker::samples::Sample;
+use rafture_checker::raft::samples::Sample;
 use rafture_checker::trace::Role;
 use tokio::time::{Instant, timeout};
 

@@ -15,7 +15,7 @@ pub(super) mod workload;
 
 use std::collections::BTreeMap;
 
-use rafture_checker::samples::Promises;
+use rafture_checker::raft::samples::Promises;
 use serde::Deserialize;
 use serde_json::Value;
 

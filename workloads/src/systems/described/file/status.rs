@@ -1,6 +1,6 @@
 //! `[status]` and `[groups.NAME]`: how a node is asked for its term, role and indexes, and where they are in the response.
 
-use rafture_checker::samples::{Promises, Sample};
+use rafture_checker::raft::samples::{Promises, Sample};
 use rafture_checker::trace::Role;
 use serde::Deserialize;
 use serde_json::Value;

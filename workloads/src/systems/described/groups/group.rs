@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use rafture_checker::samples::{Answer, Monitor, Promises, Sample};
+use rafture_checker::raft::samples::{Answer, Monitor, Promises, Sample};
 use rafture_checker::trace::Role;
 use serde_json::Value;
 
@@ -279,7 +279,7 @@ mod tests {
     type Step = (u64, usize, u64, Option<(u64, bool)>);
 
     fn after(steps: &[Step]) -> (Group, bool) {
-        let promises = Promises::default().with(&[rafture_checker::samples::Promise::AtomicStatus]);
+        let promises = Promises::default().with(&[rafture_checker::raft::samples::Promise::AtomicStatus]);
         let (mut group, mut has_passed) = (Group::new(0, Some("a".into()), promises, Vec::new()), true);
         for &(second, node, life, status) in steps {
             let mut response = Answer::default();

@@ -21,7 +21,7 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use rafture_checker::samples::{self, Answer, Sample};
+use rafture_checker::raft::samples::{self, Answer, Sample};
 use serde_json::Value;
 
 pub(crate) use super::clients::sampler::StatusSampler;

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use rafture_checker::failure::{Failure, FailureOperation, shortened};
+use rafture_checker::counterexample::{Counterexample, ShownOperation, shortened};
 use rafture_checker::history::{Datum, History, Operation, Outcome};
 use rafture_checker::sorting::SharedSort;
 use serde_json::Value;
@@ -21,7 +21,7 @@ pub enum Ruling {
     /// It has applied to some operations, and all keep it.
     Kept,
     /// Its first violation.
-    Broken(Box<Failure>),
+    Broken(Box<Counterexample>),
     /// It has applied to no operation, or to no two that it could compare. The sentence says so.
     Unused(String),
     /// One of its expressions has no value. The sentence says where.
@@ -73,7 +73,7 @@ impl<'a> Judge<'a> {
             let wrong = |error| {
                 format!(
                     "the rule `{name}` cannot judge `{}`: {error}",
-                    FailureOperation::of(history, one).label
+                    ShownOperation::of(history, one).label
                 )
             };
             Some(found.map_err(wrong).transpose()?.map(|found| (one, found)))
@@ -133,8 +133,7 @@ impl<'a> Judge<'a> {
 
     /// ``client 3 completed `take → 7` on k1 at 1.204 s``.
     fn told(&self, operation: &Operation) -> String {
-        let FailureOperation { process, label, completed_ns, .. } =
-            FailureOperation::of(self.history, operation);
+        let ShownOperation { process, label, completed_ns, .. } = ShownOperation::of(self.history, operation);
         let key =
             self.history.values.as_text(operation.key).map(|key| format!(" on {key}")).unwrap_or_default();
         let time = completed_ns
@@ -143,8 +142,8 @@ impl<'a> Judge<'a> {
         format!("{} completed `{label}`{key}{}", process.client(), time.unwrap_or_default())
     }
 
-    fn failure(&self, operations: &[&Operation], sentence: String) -> Failure {
-        Failure::named(self.name, sentence, self.history, operations)
+    fn failure(&self, operations: &[&Operation], sentence: String) -> Counterexample {
+        Counterexample::named(self.name, sentence, self.history, operations)
     }
 }
 

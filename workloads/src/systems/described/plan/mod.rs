@@ -16,7 +16,7 @@ use std::mem::take;
 use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock};
 
-use rafture_checker::samples::{Promise, Promises};
+use rafture_checker::raft::samples::{Promise, Promises};
 use serde::Deserialize;
 
 use super::file::expression::Pattern;

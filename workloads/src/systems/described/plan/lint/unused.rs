@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rafture_checker::samples::{Promise, Promises};
+use rafture_checker::raft::samples::{Promise, Promises};
 use toml::de::DeValue;
 
 use super::super::Leader;

@@ -1,7 +1,7 @@
-//! Situations: the kinds of states that a Raft cluster reached in a run. They measure the coverage of a search; no verdict depends on them.
+//! Abstract states: the kinds of states that a Raft cluster reached in a run. They measure the coverage of a search; no verdict depends on them.
 //!
-//! A situation describes one node and the cluster around it, without names, indexes or times. For example: a candidate whose log conflicts
-//! with the newest one, in a joint configuration, while a node is down. So different runs can reach the same situation.
+//! An abstract state describes one node and the cluster around it, without names, indexes or times. For example: a candidate whose log conflicts
+//! with the newest one, in a joint configuration, while a node is down. So different runs can reach the same abstract state.
 
 use std::collections::BTreeMap;
 
@@ -73,7 +73,7 @@ enum Lag {
 
 /// A kind of state of one node and its cluster. Each count stops at a small number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Situation {
+pub struct AbstractState {
     role: Role,
     membership: Membership,
     writing: Writing,
@@ -86,7 +86,7 @@ pub struct Situation {
     is_any_down: bool,
 }
 
-/// Where a run reached a situation first.
+/// Where a run reached an abstract state first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sighting {
     /// Nanoseconds since the start of the run.
@@ -97,12 +97,12 @@ pub struct Sighting {
     pub state: NodeState,
 }
 
-/// Collects the situations of one run.
+/// Collects the abstract states of one run.
 #[derive(Debug, Clone, Default)]
-pub struct Situations {
+pub struct AbstractStates {
     nodes: Vec<Option<NodeState>>,
     /// All that were reached.
-    pub reached: BTreeMap<Situation, Sighting>,
+    pub reached: BTreeMap<AbstractState, Sighting>,
 }
 
 impl Membership {
@@ -117,15 +117,15 @@ impl Membership {
     }
 }
 
-impl Situations {
-    /// The situations in the traces of a run that began at `start_ns` of their clock. Each trace comes with its node, from 0.
+impl AbstractStates {
+    /// The abstract states in the traces of a run that began at `start_ns` of their clock. Each trace comes with its node, from 0.
     pub fn of_traces<'t, T: Trace + 't>(
         traces: impl Iterator<Item = (usize, &'t T)>,
         start_ns: u64,
-    ) -> Situations {
+    ) -> AbstractStates {
         let mut changes: Vec<_> = traces.flat_map(|(node, trace)| changes(node, trace)).collect();
         changes.order_by_key(|&(time, ..)| time);
-        let mut situations = Situations::default();
+        let mut situations = AbstractStates::default();
         for (time, node, state) in changes {
             situations.update(time.saturating_sub(start_ns), node, state);
             if time < start_ns {
@@ -144,7 +144,7 @@ impl Situations {
         }
     }
 
-    fn around(&self, own: &NodeState) -> Situation {
+    fn around(&self, own: &NodeState) -> AbstractState {
         let running = || self.nodes.iter().flatten();
         let count = |role| running().filter(|node| node.role == role).count().min(2) as u8;
         let (term, index) = running().map(|node| (node.last_term, node.last_index)).max().unwrap_or_default();
@@ -154,7 +154,7 @@ impl Situations {
             true => Lag::EarlierTerm,
             false => Lag::Current,
         };
-        Situation {
+        AbstractState {
             role: own.role,
             membership: own.membership,
             writing: own.writing,
@@ -234,7 +234,7 @@ mod tests {
     use crate::trace::parse_trace;
 
     /// `n1` leads term 1. Then `n2` leads term 2 with `entries` entries, and `n1` becomes a candidate.
-    fn last_situation(entries: u64) -> Situation {
+    fn last_situation(entries: u64) -> AbstractState {
         let n1 = r#"{"time":1,"event":"role","role":"leader","term":1,"leader":"n1"}
 {"time":2,"event":"append","first":5,"entries":[[1,0]]}
 {"time":15,"event":"role","role":"candidate","term":3,"leader":null}
@@ -244,7 +244,7 @@ mod tests {
 "#;
         let n2 = n2.replace("LAST", &entries.to_string());
         let traces = [n1, &n2].map(|text| parse_trace(text.as_bytes()).expect("a trace"));
-        let reached = Vec::from_iter(Situations::of_traces(traces.iter().enumerate(), 10).reached);
+        let reached = Vec::from_iter(AbstractStates::of_traces(traces.iter().enumerate(), 10).reached);
         let [(situation, Sighting { time_ns: 5, node: 0, .. })] = reached[..] else { panic!("{reached:?}") };
         situation
     }
