@@ -1,4 +1,4 @@
-//! A Go module with edits in its source, for the regressions of `rafture record`.
+//! A Go module with edits in its source, for the regressions of `cargo xtask record`.
 //!
 //! One build has all edits, and each edit has a switch. The program gets a hard link for each switch, in a folder with the switch's name.
 //! So `--program` alone says which edit is on, and the command of a failed run repeats it.
