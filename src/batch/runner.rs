@@ -204,7 +204,7 @@ mod tests {
         assert_eq!(runner.reason_to_stop(), None, "only the budget has ended it");
     }
 
-    /// A night of an earlier release continues with the same cells in each shard.
+    /// A stored night continues with the same cells in each shard.
     #[test]
     fn shards_take_turns() {
         let tasks = |shard: &str| shard.parse::<Shard>().expect(shard).select(0..5);

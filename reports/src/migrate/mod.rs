@@ -114,7 +114,9 @@ fn format_of(path: &Path, text: &[u8]) -> Result<u64, StoreError> {
     struct Head {
         format: u64,
     }
-    match serde_json::from_slice(text).map_or(0, |Head { format }| format) {
+    // serde would also read a list as a struct.
+    let is_object = text.trim_ascii_start().starts_with(b"{");
+    match serde_json::from_slice(text).ok().filter(|_| is_object).map_or(0, |Head { format }| format) {
         format if format > FORMAT => Err(StoreError::LaterFormat(path.into(), format)),
         format => Ok(format),
     }

@@ -623,10 +623,8 @@ mod tests {
                 "run = { adaptor = 'rafture', set = ['a=1'] }",
                 "run = { adaptor = 'rafture', option = ['a=1'] }",
             ),
-            (
-                "run = { quiet = '1s', patience = '2s' }",
-                "run = { operation-timeout = '2s', recovery-time = '1s' }",
-            ),
+            ("run.quiet = '1s'", "run.recovery-time = '1s'"),
+            ("run.patience = '2s'", "run.operation-timeout = '2s'"),
             ("matrix.audit-disks = [true]", "matrix.trial-crashes = [true]"),
             ("retention.passed = 'all'", "run.keep = 'all'"),
             ("[retention]", "run.keep = 'reports'"),

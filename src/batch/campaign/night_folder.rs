@@ -146,6 +146,10 @@ impl NightFolder {
         name: Option<&str>,
     ) -> Result<NightFolder, Error> {
         let nights = store.join(&campaign.name).join("nights");
+        // The new night needs the memory of the latest one, and must not leave a folder if it cannot read that.
+        if let Some(latest) = records(&nights).pop() {
+            refuse_later(&nights.join(latest.night).join(SUMMARY))?;
+        }
         let now = UtcTime::from(SystemTime::now());
         // Shards on several machines get the same name on the same day.
         let new = if shard == Shard::WHOLE { now.compact() } else { now.compact()[..8].to_owned() };
