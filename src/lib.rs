@@ -12,30 +12,25 @@
 //! - [`for_xtask`]: what our own instruments use of this crate.
 
 #[macro_use]
-mod console;
+extern crate rafture_runner;
 
 mod adaptor;
 mod batch;
 mod bundle;
 pub mod cli;
-mod command_line;
 mod commands;
 mod coverage;
-pub mod error;
 pub mod for_xtask;
-mod history_reader;
-mod interrupt;
-mod line_program;
 mod maelstrom_node;
-mod model_program;
 pub mod node;
 mod output_file;
-mod own_checker;
-pub mod run;
 mod screen;
 mod trials;
 mod tune;
-mod workers;
 
 pub use batch::campaign;
 pub use rafture_nemesis::duration;
+use rafture_runner::{
+    command_line, console, history_reader, interrupt, line_program, model_program, own_checker, workers,
+};
+pub use rafture_runner::{error, run};

@@ -172,6 +172,7 @@ impl Drop for Bystander {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_run_with_all_faults_changes_nothing_of_the_machine() {
     let store = tempfile::tempdir().expect("a folder");
     let bystander = Bystander(std::process::Command::new("sleep").arg("600").spawn().expect("a bystander"));

@@ -5,13 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::sorting::SharedSort;
-use crate::trace::{Role, Trace, TraceBody};
+use crate::trace::Role;
 
 /// A node that lacks more entries than this is far behind. Fewer can be in flight.
 const LAG_ENTRIES: u64 = 20;
-/// How often the length of a log is sampled from a trace, in nanoseconds.
-const SAMPLE_NS: u64 = 1_000_000;
 
 /// What is known of a running node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -118,23 +115,6 @@ impl Membership {
 }
 
 impl AbstractStates {
-    /// The abstract states in the traces of a run that began at `start_ns` of their clock. Each trace comes with its node, from 0.
-    pub fn of_traces<'t, T: Trace + 't>(
-        traces: impl Iterator<Item = (usize, &'t T)>,
-        start_ns: u64,
-    ) -> AbstractStates {
-        let mut changes: Vec<_> = traces.flat_map(|(node, trace)| changes(node, trace)).collect();
-        changes.order_by_key(|&(time, ..)| time);
-        let mut situations = AbstractStates::default();
-        for (time, node, state) in changes {
-            situations.update(time.saturating_sub(start_ns), node, state);
-            if time < start_ns {
-                situations.reached.clear();
-            }
-        }
-        situations
-    }
-
     /// Notes the state of a node, or `None` if it is down. Calls must come in the order of their times.
     pub fn update(&mut self, time_ns: u64, node: usize, state: Option<NodeState>) {
         self.nodes.resize(self.nodes.len().max(node + 1), Some(NodeState::default()));
@@ -174,77 +154,27 @@ impl NodeState {
     fn is_like(&self, other: &NodeState) -> bool {
         NodeState { last_index: other.last_index, ..*self } == *other
     }
-
-    /// The state of the node `name` after a line of its trace.
-    fn after(self, event: &TraceBody, name: &String) -> NodeState {
-        let state = NodeState { writing: Writing::Nothing, ..self };
-        match *event {
-            TraceBody::Start { term, last_index, last_term, .. } => {
-                NodeState { role: Role::Follower, term, synced_term: term, last_term, last_index, ..state }
-            }
-            TraceBody::Save { term, .. } => NodeState { synced_term: term, ..state },
-            TraceBody::Role { role, term, .. } => NodeState { role, term, ..state },
-            TraceBody::Append { first, ref entries } => NodeState {
-                last_index: first.saturating_add(entries.len() as u64).saturating_sub(1),
-                last_term: entries.last().map_or(state.last_term, |entry| entry.0),
-                ..state
-            },
-            TraceBody::Apply { ref entries, .. } => {
-                NodeState { commit_term: entries.last().map_or(state.commit_term, |entry| entry.0), ..state }
-            }
-            TraceBody::Install { index, term, .. } => {
-                NodeState { last_index: index, last_term: term, writing: Writing::ReceivedSnapshot, ..state }
-            }
-            TraceBody::Receive { .. } => NodeState { writing: Writing::ReceivedSnapshot, ..state },
-            TraceBody::Restore { term, .. } => NodeState { commit_term: term, ..state },
-            TraceBody::Snapshot { .. } => NodeState { writing: Writing::OwnSnapshot, ..state },
-            TraceBody::Configuration { ref voters, ref outgoing, ref learners } => {
-                let is_voter = voters.contains(name) || outgoing.contains(name);
-                NodeState {
-                    membership: Membership::of(is_voter, !outgoing.is_empty(), !learners.is_empty()),
-                    ..state
-                }
-            }
-            TraceBody::Commit { .. } | TraceBody::Mistake { .. } => state,
-        }
-    }
-}
-
-/// The states of a node over time. Before a restart, it counts as down since its last line.
-fn changes(node: usize, trace: &impl Trace) -> Vec<(u64, usize, Option<NodeState>)> {
-    let name = format!("n{}", node + 1);
-    let (mut changes, mut state, mut noted) = (Vec::new(), NodeState::default(), None);
-    for event in trace.events() {
-        if matches!(event.body, TraceBody::Start { .. }) {
-            changes.extend(noted.take().map(|time| (time, node, None)));
-        }
-        let before = state;
-        state = state.after(&event.body, &name);
-        if !before.is_like(&state) || noted.is_none_or(|time| event.time.saturating_sub(time) >= SAMPLE_NS) {
-            changes.push((event.time, node, Some(state)));
-            noted = Some(event.time);
-        }
-    }
-    changes
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::trace::parse_trace;
 
-    /// `n1` leads term 1. Then `n2` leads term 2 with `entries` entries, and `n1` becomes a candidate.
+    /// Node 0 leads term 1. Then node 1 leads term 2 with `entries` entries, and node 0 becomes a candidate.
     fn last_situation(entries: u64) -> AbstractState {
-        let n1 = r#"{"time":1,"event":"role","role":"leader","term":1,"leader":"n1"}
-{"time":2,"event":"append","first":5,"entries":[[1,0]]}
-{"time":15,"event":"role","role":"candidate","term":3,"leader":null}
-"#;
-        let n2 = r#"{"time":3,"event":"role","role":"leader","term":2,"leader":"n2"}
-{"time":4,"event":"append","first":LAST,"entries":[[2,0]]}
-"#;
-        let n2 = n2.replace("LAST", &entries.to_string());
-        let traces = [n1, &n2].map(|text| parse_trace(text.as_bytes()).expect("a trace"));
-        let reached = Vec::from_iter(AbstractStates::of_traces(traces.iter().enumerate(), 10).reached);
+        let leader = |term, last_index| NodeState {
+            role: Role::Leader,
+            term,
+            last_term: term,
+            last_index,
+            ..NodeState::default()
+        };
+        let mut states = AbstractStates::default();
+        states.update(1, 0, Some(leader(1, 5)));
+        states.update(2, 1, Some(leader(2, entries)));
+        states.reached.clear();
+        states.update(5, 0, Some(NodeState { role: Role::Candidate, term: 3, ..leader(1, 5) }));
+        let reached = Vec::from_iter(states.reached);
         let [(situation, Sighting { time_ns: 5, node: 0, .. })] = reached[..] else { panic!("{reached:?}") };
         situation
     }

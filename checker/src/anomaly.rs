@@ -115,11 +115,6 @@ impl Anomaly {
         PLAIN.iter().cloned().chain(IsolationAnomaly::all().into_iter().map(Anomaly::Isolation))
     }
 
-    /// The first anomaly with this [name](Anomaly::name). Only `lost update` is the name of two.
-    pub fn of_name(name: &str) -> Anomaly {
-        Anomaly::all().find(|known| known.name() == name).unwrap_or_else(|| Anomaly::Custom(name.to_owned()))
-    }
-
     /// Whether it is a cycle of transactions in which a read is older than a write that had ended before it.
     pub fn is_stale_cycle(&self) -> bool {
         use crate::isolation::CycleKind::{G2Item, GNonadjacent, GSingle};
@@ -163,15 +158,19 @@ mod tests {
 
     use super::*;
 
+    fn of_name(name: &str) -> Anomaly {
+        Anomaly::all().find(|known| known.name() == name).expect(name)
+    }
+
     #[test]
     fn each_anomaly_is_read_as_it_was_stored() {
         for anomaly in Anomaly::all() {
-            assert_eq!(Anomaly::of_name(anomaly.name()).name(), anomaly.name());
+            assert_eq!(of_name(anomaly.name()).name(), anomaly.name());
             assert_eq!(from_value::<Anomaly>(json!(anomaly)).expect("an anomaly"), anomaly);
         }
-        let skew = Anomaly::of_name("G-single-realtime");
+        let skew = of_name("G-single-realtime");
         assert_eq!(json!(skew), "G-single-realtime (read skew)");
-        assert!(skew.is_stale_cycle() && !Anomaly::of_name("G-single").is_stale_cycle());
+        assert!(skew.is_stale_cycle() && !of_name("G-single").is_stale_cycle());
     }
 
     #[test]

@@ -89,7 +89,10 @@ pub(crate) fn healthy_times(
 
 /// Returns when the first operation that began at or after `healed_ns` succeeded. `successes` are the invocation and the completion
 /// of each successful operation. An earlier operation does not count: it may have succeeded because of the fault that was healed last.
-pub fn first_success_after(successes: impl Iterator<Item = (u64, u64)>, healed_ns: u64) -> Option<u64> {
+pub(crate) fn first_success_after(
+    successes: impl Iterator<Item = (u64, u64)>,
+    healed_ns: u64,
+) -> Option<u64> {
     successes.filter(|&(invoked_ns, _)| invoked_ns >= healed_ns).map(|(_, completed_ns)| completed_ns).min()
 }
 

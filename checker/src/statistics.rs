@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::history::{History, Name, Outcome};
 
 /// So many successful operations of a kind are enough in any case.
-pub const OK_MIN: u64 = 100;
+pub(crate) const OK_MIN: u64 = 100;
 
 /// The number of operations of one kind, by outcome.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -62,11 +62,6 @@ impl Family {
         Family { first, ancestry, members }
     }
 
-    /// The family of a process that runs already, and has no mark.
-    pub(crate) fn of(first: u32) -> Family {
-        Family::new(first, Ancestry { strangers: BTreeSet::new(), ..Ancestry::new() })
-    }
-
     /// Forgets members that have ended, and looks for new ones. Returns whether it found any.
     pub(crate) fn refresh(&mut self) -> bool {
         let listed = list();

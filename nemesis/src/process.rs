@@ -276,7 +276,7 @@ impl Process {
     }
 
     /// Its clocks if [`Process::clocks`] was called before.
-    pub fn used_clocks(&mut self) -> Option<&mut ProcessClocks> {
+    pub(crate) fn used_clocks(&mut self) -> Option<&mut ProcessClocks> {
         self.clocks.as_mut()
     }
 
@@ -329,12 +329,12 @@ impl Process {
     }
 
     /// How often the limit of its processor time has taken effect; `None` without a limit.
-    pub fn quota_counts(&self) -> Option<QuotaCounts> {
+    pub(crate) fn quota_counts(&self) -> Option<QuotaCounts> {
         self.quota.as_ref().map(Quota::counts)
     }
 
     /// Suspends the limit of its processor time, or enforces it again unless the process is paused.
-    pub fn suspend_quota(&mut self, is_suspended: bool) {
+    pub(crate) fn suspend_quota(&mut self, is_suspended: bool) {
         if let Some(quota) = &self.quota {
             quota.suspend(is_suspended || self.is_paused);
         }
@@ -421,7 +421,7 @@ impl Process {
     }
 
     /// Waits for the end of its family after SIGKILL.
-    pub fn reap(&mut self) -> io::Result<()> {
+    pub(crate) fn reap(&mut self) -> io::Result<()> {
         // Once it is reaped, another process may get the id of its group.
         self.quota = None;
         match self.shell {
@@ -470,7 +470,7 @@ impl Process {
     }
 
     /// Waits until all threads of its family have stopped after SIGSTOP, or continued after SIGCONT. It is an error if they do not.
-    pub fn await_stopped(&self, is_stopped: bool) -> io::Result<()> {
+    pub(crate) fn await_stopped(&self, is_stopped: bool) -> io::Result<()> {
         if let Some(shell) = &self.shell {
             return shell.await_stopped(is_stopped);
         }

@@ -17,13 +17,13 @@ use nix::unistd::Pid;
 use crate::family::Family;
 
 /// The process gets its share in each period.
-pub const PERIOD: Duration = Duration::from_millis(50);
+pub(crate) const PERIOD: Duration = Duration::from_millis(50);
 /// How often the used time is checked.
 const CHECK_INTERVAL: Duration = Duration::from_micros(500);
 
 /// An active limit. Dropping it removes the limit.
 #[derive(Debug)]
-pub struct Quota {
+pub(crate) struct Quota {
     shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,
 }
@@ -53,16 +53,8 @@ pub struct QuotaCounts {
 }
 
 impl Quota {
-    /// Limits the process group `group` to `share` of one processor. `is_suspended` says whether another fault has stopped it.
-    ///
-    /// # Errors
-    /// When the process is gone, or no thread can be started.
-    pub fn new(group: Pid, share: f64, is_suspended: bool) -> io::Result<Quota> {
-        ClockId::pid_cpu_clock_id(group)?;
-        Quota::of(Family::of(group.as_raw().cast_unsigned()), share, is_suspended)
-    }
-
-    /// Limits all processes of a family together, also those that start later.
+    /// Limits all processes of a family together, also those that start later, to `share` of one processor. `is_suspended` says
+    /// whether another fault has stopped them.
     pub(crate) fn of(family: Family, share: f64, is_suspended: bool) -> io::Result<Quota> {
         let shared = Arc::new(Shared {
             is_over: AtomicBool::new(false),
@@ -76,12 +68,12 @@ impl Quota {
     }
 
     /// How often it has taken effect.
-    pub fn counts(&self) -> QuotaCounts {
+    pub(crate) fn counts(&self) -> QuotaCounts {
         self.shared.state().counts
     }
 
     /// Suspends the limit and continues the process, so that another fault can stop it; or enforces the limit again.
-    pub fn suspend(&self, is_suspended: bool) {
+    pub(crate) fn suspend(&self, is_suspended: bool) {
         let mut state = self.shared.state();
         if is_suspended && !state.is_suspended {
             // The process may be gone.

@@ -59,7 +59,7 @@ pub fn decode_request(buffer: &mut BytesMut) -> Result<Option<Vec<Bytes>>, Proto
 
 /// Decodes the request at offset `at` without removing it. Returns its arguments and the offset of its end; `None` if
 /// there is no complete request.
-pub fn parse_request(bytes: &Bytes, at: usize) -> Option<(Vec<Bytes>, usize)> {
+pub(crate) fn parse_request(bytes: &Bytes, at: usize) -> Option<(Vec<Bytes>, usize)> {
     let (spans, end) = measure(bytes.get(at..)?).ok()??;
     let arguments = spans.into_iter().map(|span| bytes.slice(at + span.start..at + span.end)).collect();
     Some((arguments, at + end))

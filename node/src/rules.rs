@@ -377,7 +377,7 @@ rules! {
 
 impl Defect {
     /// Behaviour that looks wrong, but is correct. The node always has it, so each of these has all rules.
-    pub const BUILT_IN: &'static [Defect] = &[
+    pub(crate) const BUILT_IN: &'static [Defect] = &[
         Defect::built_in(
             "ok-commit-before-own-fsync",
             "raft/replication.rs",

@@ -101,7 +101,7 @@ pub struct Lateness {
 
 impl Lateness {
     /// The accuracy that figures of recovery promise.
-    pub const EXACT_MS: f64 = 10.0;
+    pub(crate) const EXACT_MS: f64 = 10.0;
 
     /// Whether the machine was overloaded, so that figures of recovery and latency are not those of the system.
     pub fn is_overload(self) -> bool {

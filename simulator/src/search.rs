@@ -170,12 +170,6 @@ impl Search {
         }
     }
 
-    /// The same search, unchanged: no search is coverage-guided. This method stays for programs that call it.
-    #[must_use]
-    pub fn unguided(self) -> Search {
-        self
-    }
-
     /// The same search, but for each signature it goes on looking for a case that is not accepted.
     #[must_use]
     pub fn accepting(self, known: &Known) -> Search {

@@ -10,7 +10,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use rafture_runner as launcher;
+use rafture_runner::launcher;
 use rafture_workloads::systems::described::groups::Outline;
 use rafture_workloads::systems::{self, find_program};
 

@@ -17,7 +17,7 @@ use rafture_nemesis::disk::{self, Disks};
 use rafture_nemesis::hosts::ports;
 use rafture_nemesis::process::{Process, Spawner};
 use rafture_reports::measure::median;
-use rafture_runner::{self as launcher, layout, node_spec};
+use rafture_runner::launcher::{self, layout, node_spec};
 use rafture_workloads::bench::{BenchConnection, BenchLoad, Mix, Slice, connect, drive, fill};
 use rafture_workloads::systems::{self, Layout, Options, Status, System};
 use serde_json::{Map, Value, json};

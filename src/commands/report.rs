@@ -13,7 +13,7 @@ use crate::run::{seen_leaders, traces};
 
 /// Build the reports of a stored run again
 #[derive(Debug, Args)]
-pub struct ReportArguments {
+pub(crate) struct ReportArguments {
     /// Folder of the run, or a link to it
     #[arg(default_value = "runs/latest")]
     run: PathBuf,

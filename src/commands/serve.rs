@@ -12,7 +12,7 @@ use crate::interrupt;
 
 /// Browse stored runs in a web page
 #[derive(Debug, Args)]
-pub struct ServeArguments {
+pub(crate) struct ServeArguments {
     /// Folder of all runs
     #[arg(long, default_value = "runs", value_name = "FOLDER")]
     store: PathBuf,

@@ -31,7 +31,7 @@ const FIRST_TRIES: u32 = 5;
 
 /// Search for the smallest schedule that makes a failed run fail again
 #[derive(Debug, Args)]
-pub struct ShrinkArguments {
+pub(crate) struct ShrinkArguments {
     /// Folder of the run, or a link to it
     #[arg(default_value = "runs/latest")]
     run: PathBuf,
@@ -51,7 +51,7 @@ pub struct ShrinkArguments {
 
 /// What identifies a failure: the checker that found it, and the anomaly, if that has a name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-struct Failure {
+struct FailureName {
     checker: String,
     anomaly: String,
 }
@@ -59,7 +59,7 @@ struct Failure {
 struct Search<'a> {
     arguments: &'a ShrinkArguments,
     plan: RunPlan,
-    failures: Vec<Failure>,
+    failures: Vec<FailureName>,
     rafture: PathBuf,
     stop: watch::Receiver<bool>,
     began: Instant,
@@ -67,7 +67,7 @@ struct Search<'a> {
     /// Those of them that have proved nothing.
     futile_runs: u32,
     /// Other failures that the same checkers found.
-    related: Vec<Failure>,
+    related: Vec<FailureName>,
     /// The number of runs that had only these.
     related_runs: u32,
     /// Of the latest schedule that has failed, which is the smallest.
@@ -148,7 +148,7 @@ pub(crate) fn shrink(
 }
 
 /// Reads the plan of a failed run, the part of its schedule that came before the failure, and the failures.
-fn read_failed_run(folder: &RunFolder) -> Result<(RunPlan, Schedule, Vec<Failure>), Error> {
+fn read_failed_run(folder: &RunFolder) -> Result<(RunPlan, Schedule, Vec<FailureName>), Error> {
     let path = folder.path();
     let mut plan = RunPlan::read(folder)?;
     let results = folder.results()?;
@@ -185,8 +185,8 @@ fn relative(path: &Path) -> &Path {
     std::env::current_dir().ok().and_then(|here| path.strip_prefix(here).ok()).unwrap_or(path)
 }
 
-fn failures(results: &Results) -> Vec<Failure> {
-    let mut failures: Vec<Failure> = Vec::new();
+fn failures(results: &Results) -> Vec<FailureName> {
+    let mut failures: Vec<FailureName> = Vec::new();
     for (checker, result) in &results.checkers {
         if result.verdict != Verdict::Invalid {
             continue;
@@ -204,7 +204,7 @@ fn failures(results: &Results) -> Vec<Failure> {
             anomalies.push(String::new());
         }
         for anomaly in anomalies {
-            let failure = Failure { checker: checker.clone(), anomaly };
+            let failure = FailureName { checker: checker.clone(), anomaly };
             if !failures.contains(&failure) {
                 failures.push(failure);
             }
@@ -280,8 +280,8 @@ impl Search<'_> {
         let found = failures(&results);
         let has_failed = found.iter().any(|failure| self.failures.contains(failure));
         let is_related =
-            |failure: &&Failure| self.failures.iter().any(|known| known.checker == failure.checker);
-        let related: Vec<Failure> = found.iter().filter(is_related).cloned().collect();
+            |failure: &&FailureName| self.failures.iter().any(|known| known.checker == failure.checker);
+        let related: Vec<FailureName> = found.iter().filter(is_related).cloned().collect();
         self.related_runs += u32::from(!has_failed && !related.is_empty());
         for failure in related {
             if !self.related.contains(&failure) {
@@ -314,7 +314,7 @@ impl Search<'_> {
     }
 
     fn describe_failures(&self) -> String {
-        self.failures.iter().map(Failure::describe).collect::<Vec<_>>().join(", ")
+        self.failures.iter().map(FailureName::describe).collect::<Vec<_>>().join(", ")
     }
 
     /// Writes the best schedule to the folder of the run, and prints it.
@@ -388,7 +388,7 @@ impl Search<'_> {
     }
 }
 
-impl Failure {
+impl FailureName {
     fn describe(&self) -> String {
         match &*self.anomaly {
             "" => self.checker.clone(),
@@ -419,7 +419,7 @@ mod tests {
             "recovery": { "count": 0, "p50_ms": null, "p99_ms": null, "max_ms": null, "by_fault": {}, "each": [] },
         });
         let results: Results = serde_json::from_value(empty).expect("results");
-        let found: Vec<String> = failures(&results).iter().map(Failure::describe).collect();
+        let found: Vec<String> = failures(&results).iter().map(FailureName::describe).collect();
         assert_eq!(found, ["crashes", "linearizability: stale read", "raft-invariants: log-matching"]);
     }
 }

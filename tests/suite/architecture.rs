@@ -17,7 +17,7 @@ const PARTS: [(&str, &[&str]); 17] = [
     ("simulator", &["adaptor", "checker"]),
     ("simulated-node", &["node", "checker", "adaptor", "simulator"]),
     ("nemesis/exact", &[]),
-    ("runner", &["nemesis", "workloads", "reports"]),
+    ("runner", &["checker", "coverage", "exact", "nemesis", "node", "reports", "types", "workloads"]),
     ("coverage", &["nemesis", "reports", "types"]),
     ("tune/measured", &["nemesis", "reports", "simulated-node", "types"]),
     (
@@ -55,7 +55,7 @@ const PARTS: [(&str, &[&str]); 17] = [
 ];
 
 /// The source folders whose top-level modules must not import each other in a circle.
-const WITHOUT_CIRCLES: [&str; 2] = ["src", "nemesis/src"];
+const WITHOUT_CIRCLES: [&str; 3] = ["src", "runner/src", "nemesis/src"];
 
 /// Each top-level module of a crate, and the others that it imports.
 type Imports = BTreeMap<String, BTreeSet<String>>;
@@ -249,7 +249,11 @@ fn no_assertion_depends_on_the_profile() {
     for (part, _) in PARTS {
         for path in sources(&root().join(part)) {
             let text = fs::read_to_string(&path).expect("a file");
-            assert!(!text.contains("debug_assert"), "{} (hint: use `assert!`)", path.display());
+            assert!(
+                !["debug_assert!", "debug_assert_"].iter().any(|name| text.contains(name)),
+                "{} (hint: use `assert!`)",
+                path.display()
+            );
         }
     }
 }

@@ -115,6 +115,7 @@ fn failed_runs_keep_all_files_and_are_in_every_summary() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn the_usual_canary_is_found_without_self_checks_if_the_night_has_none() {
     let campaign = campaign(
         "name = 'night'\n[run]\nfaults = 'none'\ntime-limit = '1s'\nrecovery-time = '100ms'\nrate = 100\nnodes = 1\n\
@@ -127,6 +128,7 @@ fn the_usual_canary_is_found_without_self_checks_if_the_night_has_none() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_campaign_that_does_not_find_its_canary_is_vacuous() {
     let campaign = campaign(
         "name = \"night\"\n[run]\nfaults = \"none\"\ntime-limit = \"1s\"\nrecovery-time = \"100ms\"\nrate = 300\nnodes = 3\n\
@@ -138,6 +140,7 @@ fn a_campaign_that_does_not_find_its_canary_is_vacuous() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn several_runs_are_made_at_the_same_time() {
     let run = CALM.replacen("1s", "3s", 1);
     let campaign = campaign(&format!("name = \"night\"\n[matrix]\nseeds = 2\n{run}"));
@@ -155,6 +158,7 @@ fn several_runs_are_made_at_the_same_time() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn shards_are_merged_into_one_night() {
     let campaign = campaign(&format!("name = \"night\"\n[matrix]\nseeds = 3\n{CALM}"));
     for shard in [1, 2] {
@@ -184,6 +188,7 @@ fn shards_are_merged_into_one_night() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_campaign_stops_after_too_many_failures() {
     let wrong = "name = \"night\"\nstop-after = 1\njobs = 1\n[matrix]\nseeds = [3, 4, 5, 6]\n\
          [run]\nnodes = 3\nfaults = \"none\"\ntime-limit = \"1s\"\nsystem = \"rafture\"\nupgrade-to = \"/bin/false\"\n";
@@ -215,6 +220,7 @@ const BRIEF: &str =
     "[run]\nfaults = 'none'\ntime-limit = '1s'\nrecovery-time = '100ms'\nrate = 100\nnodes = 1\n";
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_night_whose_canary_is_turned_off_is_valid_and_says_so() {
     let campaign = campaign(&format!("name = 'night'\ncanary = false\n{BRIEF}"));
     let known = campaign.write("known.txt", "history/lost-update # long ago");

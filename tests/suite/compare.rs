@@ -37,6 +37,7 @@ fn failed_run(period: u32) -> Option<Folder> {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_failure_is_fixed_only_if_the_old_build_fails_and_the_new_one_works() {
     let Some(folder) = failed_run(1) else { return };
     let (folder, latest) = (folder.path(), || folder.join("runs/latest").canonicalize().expect("a link"));

@@ -65,6 +65,7 @@ macro_rules! for_both_systems {
     ($($name:ident,)*) => {$(
         mod $name {
             #[test]
+            #[ignore = "second tier: slow, and always in CI"]
             fn built_in() {
                 super::$name("rafture");
             }
@@ -160,6 +161,7 @@ fn run_valid_schedule(text: &str) -> Option<String> {
 
 /// The partition causes the election. It comes long before the planned end of the other two faults.
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn an_election_releases_held_connections_and_hanging_syncs() {
     let text = r#"fault = [
         { fault = "hold:election@leader,slow-disk:election@leader", at = "500ms", for = "6s" },
@@ -174,6 +176,7 @@ fn an_election_releases_held_connections_and_hanging_syncs() {
 
 /// The partition keeps the new n3 from catching up until the last fault has killed it.
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_member_that_is_killed_while_it_joins_comes_back_at_the_healing() {
     let text = r#"end = { at = "2500ms" }
     fault = [
@@ -186,6 +189,7 @@ fn a_member_that_is_killed_while_it_joins_comes_back_at_the_healing() {
 
 /// The partition makes sure that no write depends on the data of n3.
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_replaced_node_is_not_blamed_for_data_that_a_fault_took() {
     let text = r#"fault = [
         { fault = "partition:isolate@n3", at = "300ms", for = "4s" },
@@ -196,6 +200,7 @@ fn a_replaced_node_is_not_blamed_for_data_that_a_fault_took() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn built_in_nodes_make_snapshots_on_request() {
     run_valid("rafture", "snapshot", "");
 }
@@ -208,6 +213,7 @@ fn a_fault_that_the_system_does_not_support_is_refused() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_replaced_node_leaves_its_trace_beside_that_of_the_new_node() {
     let Some(run) = run_valid("rafture", "wipe@n2", "") else { return };
     assert!(

@@ -69,6 +69,7 @@ fn check(bugs: &[Switch], accepted: &[Switch], is_cancelled: bool) {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn nine_bugs_beside_accepted_ones_get_an_entry_each() {
     let bugs = named("rust java python go race sanitizer assertion fatal lost-update");
     check(&bugs, &named("metrics stale"), false);

@@ -182,6 +182,7 @@ cases! {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_dead_thread_ends_a_run_that_fails_fast_unless_it_is_harmless() {
     let fast = ("case.txt", "--time-limit 3s", "--time-limit 10m --fail-fast");
     check("thread_panics_process_lives", &[fast, ("case.txt", "\n0 1\n", "\n1\n")]);

@@ -162,6 +162,7 @@ fn a_night_leaves_out_a_fault_that_the_system_lacks() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_night_keeps_the_history_that_its_checker_could_not_decide() {
     let folder = Folder::new();
     let file = "name = 'n'\nexplore = true\n[run]\nnodes = 1\nrate = 200\nworkload = 'append'\ncheck-time-limit = '0s'\n";

@@ -196,6 +196,7 @@ fn a_run_that_is_stopped_before_its_last_reads_is_not_valid() {
 
 /// `cargo test` builds the examples, too.
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_server_in_rust_is_tested_without_output_unless_it_fails() {
     let tests = std::env::current_exe().expect("a path");
     let server = tests.ancestors().nth(2).expect("the folder of the build").join("examples/own_server");
@@ -263,6 +264,7 @@ fn assertions_inside_of_the_nodes_are_judged() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn several_workloads_use_one_cluster_and_are_checked_apart() {
     let flags = "--nodes 3 --workload bank,register,queue --faults pause --interval 1s --time-limit 3s --recovery-time 1s --seed 3";
     let Some((code, results)) = run("rafture", flags) else { return };

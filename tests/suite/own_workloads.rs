@@ -75,6 +75,7 @@ fn a_condition_judges_each_result() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_broken_program_is_never_a_verdict() {
     need!(has_python());
     let (folder, kept, lost) = (own(&[]), "add a 5 1, members a null [5]", "add a 5 1, members a null []");

@@ -64,6 +64,7 @@ fn a_server_that_never_recovers_has_a_lower_bound() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn two_faults_that_take_the_majority_together_force_their_overlap() {
     let faults = [("partition:isolate@n1", 500, 4500), ("pause@n2", 2500, 1500)];
     let Some(Run { results, .. }) = run("--nodes 3", &faults) else { return };
@@ -73,6 +74,7 @@ fn two_faults_that_take_the_majority_together_force_their_overlap() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn traces_split_the_recovery_after_a_kill_of_the_leader() {
     let arguments = "--nodes 3 --election-timeout 1s..1500ms";
     let Some(Run { results, .. }) = run(arguments, &[("kill@leader", 500, 3000)]) else { return };

@@ -103,7 +103,7 @@ fn assert_keys_stay(what: &str, old: &str, today: &str) {
 fn all_names_are_still_known() {
     for release in RELEASES {
         let stored = stored_by(release);
-        let (defects, scenarios) = (stored.end("defects").out, stored.end("sim --scenario list").out);
+        let defects = stored.end("defects").out;
         let names = stored.read("names.txt");
         assert!(names.lines().count() > 100, "{names}");
         for (kind, name) in names.lines().map(|line| line.split_once(' ').expect("a kind and a name")) {
@@ -117,7 +117,8 @@ fn all_names_are_still_known() {
                     !stored.end(&format!("check --format {name} names.txt")).err.contains("unknown format")
                 }
                 "defect" => defects.split_whitespace().any(|word| word == name),
-                "scenario" => scenarios.split_whitespace().any(|word| word == name),
+                // Only `cargo xtask world` has all of them, so the tests of xtask look for these.
+                "scenario" => continue,
                 _ => panic!("unknown kind `{kind}`"),
             };
             assert!(is_known, "the {kind} `{name}` of {release} is gone");
@@ -153,6 +154,7 @@ fn every_output_keeps_its_keys_and_its_exit_code() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_schedule_runs_again_and_its_files_keep_their_keys() {
     at_once(&RELEASES, |release| {
         let stored = stored_by(release);
@@ -209,12 +211,20 @@ fn a_run_opens_with_all_operations_and_faults() {
     ];
     at_once(&runs, |&(release, name, code)| {
         let (stored, run) = (stored_by(release), format!("runs/{name}/latest"));
-        let old = stored.json(&format!("{run}/results.json"));
+        let mut old = stored.json(&format!("{run}/results.json"));
         let ended = stored.end(&format!("report {run}"));
         assert_eq!((ended.code, ended.err.as_str()), (code, ""), "{release} {name}");
         assert_eq!(stored.json(&format!("{run}/results.json")), old, "a report changes no result");
         let folder = RunFolder::open(stored.join(&run)).expect("a run");
         let results = folder.results().expect("results");
+        // The list of broken rules has become a part of `found`.
+        let rules = old.pointer_mut("/checkers/raft-invariants").and_then(Value::as_object_mut);
+        let listed = rules.and_then(|rules| rules.remove("violations")).unwrap_or(json!([]));
+        let found = &json!(results)["checkers"]["raft-invariants"]["found"];
+        for rule in listed.as_array().expect("a list") {
+            let is_it = |one: &Value| one["evidence"] == rule["sentence"] && one["span_ns"].is_object();
+            assert!(found.as_array().expect("a list").iter().any(is_it), "{release}: {rule} in {found}");
+        }
         assert_keys_stay(&format!("{release} {name}"), &old.to_string(), &json!(results).to_string());
 
         let history = lines(&stored.read(&format!("{run}/history.jsonl")));
@@ -272,6 +282,7 @@ fn each_stored_run_counts_as_ours_also_if_it_is_unfinished() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_failed_run_can_be_shrunk() {
     at_once(&RELEASES, |release| {
         let stored = stored_by(release);
@@ -286,6 +297,7 @@ fn a_failed_run_can_be_shrunk() {
 
 /// The release was interrupted after two of three runs. Without the entry of the second one, that run must be found by its plan.
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn an_interrupted_night_goes_on() {
     at_once(&RELEASES, |release| {
         let stored = stored_by(release);
@@ -507,6 +519,7 @@ fn an_old_adaptor_is_understood_and_its_case_still_fails() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_night_of_searches_opens_and_its_commands_repeat_its_findings() {
     let stored = stored_by(THIRD);
     let old = stored.json("runs/searches/nights/first/summary.json");

@@ -32,6 +32,7 @@ fn check_files(run: &Path) {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_run_that_measures_latency_has_no_self_checks_and_another_one_says_so() {
     for (load, has_self_checks) in [
         ("--rate 200", false),
@@ -91,6 +92,7 @@ fn survive(faults: &str, flags: &str) -> Option<Run> {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_run_with_bad_links_is_valid() {
     survive(
         &format!("{LINKS},corrupt"),
@@ -106,6 +108,7 @@ fn etcd_with_bad_links_is_valid() {
 
 /// Again and again, more operations must start than clients are free.
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn an_overloaded_open_loop_records_a_valid_history() {
     reserve(Load::Heavy);
     let arguments = "--nodes 3 --time-limit 5s --interval 1500ms --recovery-time 1s --faults pause@all --rate 6000 --operation-timeout 1s --seed 34";
@@ -129,6 +132,7 @@ fn check_clocks(flags: &str) {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_run_with_wrong_clocks_is_valid() {
     check_clocks("--seed 32");
 }
@@ -142,6 +146,7 @@ fn etcd_with_wrong_clocks_is_valid() {
 const DISKS: &str = "power-loss,torn-write,slow-disk,io-error,disk-full";
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_run_with_bad_disks_is_valid() {
     let flags = "--nodes 5 --time-limit 10s --interval 1s --recovery-time 1s --workload cas-register --keep all --seed 31";
     let Some(Run { store, .. }) = survive(DISKS, flags) else { return };
@@ -163,6 +168,7 @@ fn etcd_with_power_losses_is_valid() {
 
 /// A node with this bug reports data as synced that is not, and a power loss deletes that data.
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn power_losses_find_a_log_that_is_never_synced() {
     let flags =
         "--nodes 3 --time-limit 30s --interval 1s --seed 33 --defect no-fsync-log --faults power-loss@all";
@@ -177,6 +183,7 @@ fn power_losses_find_a_log_that_is_never_synced() {
 
 /// TCP alone never delivers an old message after a newer one.
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn late_messages_find_a_bug_that_needs_them() {
     let arguments = "--nodes 3 --seed 1 --faults none --recovery-time 0s --late-messages --fail-fast";
     Run::plain(&format!("{arguments} --time-limit 2s")).assert_ends(0, "");
@@ -293,6 +300,7 @@ fn a_planted_bug_is_found_and_explained() {
 /// The only node is paused. The ledger has each pause only to some milliseconds, and the node needs time to wake up. So the exact
 /// length of an outage comes from the history.
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn an_outage_is_exactly_the_time_without_an_answer() {
     let arguments = "--nodes 1 --faults pause=1s@all --time-limit 6s --interval 2s --recovery-time 1s --seed 2 --concurrency 4 --operation-timeout 5s";
     let run = Run::plain(arguments);
@@ -360,6 +368,7 @@ fn ctrl_c_heals_all_faults_and_writes_the_reports() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_node_that_another_program_kills_is_not_a_bug_of_the_system() {
     let store = Folder::new();
     let folder = store.path().canonicalize().expect("a path");
@@ -391,6 +400,7 @@ impl Drop for SmallDisk {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_full_disk_is_not_a_bug_of_the_system() {
     if !Uid::effective().is_root() {
         return skip("only root can mount a small disk");
@@ -468,6 +478,7 @@ fn a_system_that_does_not_start_has_results_and_prints_one_json_object() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_cluster_without_a_leader_is_a_harness_failure() {
     // With these timeouts, no node starts an election in time.
     let arguments = "--nodes 1 --faults none --time-limit 1s --election-timeout 100h..200h --heartbeat 1s --network proxy";

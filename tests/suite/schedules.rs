@@ -24,6 +24,7 @@ fn pause_of_the_next_leader(when: &str) -> String {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_new_leader_triggers_a_fault_and_the_recorded_schedule_repeats_the_run() {
     let folder = Folder::new();
     let schedule =
@@ -94,6 +95,7 @@ fn a_leader_that_clients_cannot_reach_in_time_is_still_the_target(system: &str) 
 
 /// A check of our own fails exactly if the run had a partition. A planted bug would not do: it shows by chance, or without any fault.
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_failed_run_is_shrunk_to_the_faults_that_are_needed() {
     let store = Folder::new();
     let text = r#"
@@ -135,6 +137,7 @@ fn a_run_that_did_not_fail_cannot_be_shrunk() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_fault_that_found_no_leader_is_injected_when_all_nodes_are_healthy_again() {
     let text = r#"
         [end]
@@ -156,6 +159,7 @@ fn a_fault_that_found_no_leader_is_injected_when_all_nodes_are_healthy_again() {
 
 /// The node is paused in the middle of a slow sync. That sync fails, but the node can end only after the disk is repaired.
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_paused_node_may_end_because_of_an_earlier_io_error() {
     let text = r#"
         fault = [

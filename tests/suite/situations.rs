@@ -10,6 +10,7 @@ fn visits(results: &Value) -> &[Value] {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn the_parts_follow_the_leader_and_a_wait_ends_at_its_fact() {
     let steps =
         "situation:old-leader+0s..61s,kill@n1+0s..60s,wait:new-leader+0s..30s,wait:writes=5ops+30s..60s";
@@ -22,6 +23,7 @@ fn the_parts_follow_the_leader_and_a_wait_ends_at_its_fact() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_fact_that_never_comes_is_the_obstacle() {
     let steps = "situation:restart+0s..700ms,pause@all+0s..600ms,wait:writes=100ops+0s..500ms";
     let Run { results, .. } =
@@ -34,6 +36,7 @@ fn a_fact_that_never_comes_is_the_obstacle() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn the_same_situation_is_proved_only_by_steps_that_truncate_a_log() {
     let proofs = |steps: &str, limit: &str| {
         let faults =
@@ -47,6 +50,7 @@ fn the_same_situation_is_proved_only_by_steps_that_truncate_a_log() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_second_attempt_comes_only_if_the_first_has_had_no_snapshot() {
     let attempts = |first: &str| {
         let second = "retry:far-behind+122s..123s,pause@n2+122s..122100ms";

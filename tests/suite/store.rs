@@ -20,6 +20,7 @@ fn with<'r>(runs: &'r [PathBuf], file: &str) -> Vec<&'r PathBuf> {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn valid_runs_lose_what_nobody_needs() {
     let store = Folder::new();
     let all = make_run(store.path(), "--seed 1 --keep all");

@@ -224,6 +224,7 @@ fn longer_timeouts_keep_the_leader_from_a_remote_site() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_library_through_its_adaptor_has_the_outages_of_its_timeouts() {
     let folder = Folder::new();
     let arguments =

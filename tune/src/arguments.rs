@@ -239,7 +239,7 @@ impl TuneArguments {
     /// Checks the arguments and reads their files. `options` are those of `--option`.
     pub fn plan(&self, options: Options) -> Result<Plan, Error> {
         self.check_ranges()?;
-        let measurements = self.measured.read()?;
+        let measurements = self.measured.read().map_err(crate::error::of_measured)?;
         let has_syncs = measurements.as_ref().is_some_and(|all| all.syncs.count() > 0.0);
         require(
             !has_syncs || self.sync.or(self.sync_jitter).is_none(),

@@ -94,7 +94,7 @@ impl From<Unexpected> for Completion {
 /// A `cas` has certainly found another value than the expected one. The checker takes that for an observation, so a wrong one accuses a
 /// correct server. A refusal that may have another cause, such as a conflict or an old version, is only [`Unexpected`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Mismatch;
+pub(crate) struct Mismatch;
 
 impl From<Mismatch> for Completion {
     fn from(_: Mismatch) -> Completion {
@@ -104,7 +104,7 @@ impl From<Mismatch> for Completion {
 
 impl Completion {
     /// Whether the condition of the operation did not hold: [`Unexpected`] or [`Mismatch`].
-    pub fn is_unexpected(&self) -> bool {
+    pub(crate) fn is_unexpected(&self) -> bool {
         *self == Unexpected.into() || *self == Mismatch.into()
     }
 }
@@ -153,7 +153,7 @@ impl Access {
     }
 
     /// Whether the stored value is all that it needs. Leases also need a clock, and watches the past.
-    pub fn is_simple(self) -> bool {
+    pub(crate) fn is_simple(self) -> bool {
         !matches!(self, Access::Lease(..) | Access::KeepAlive(_) | Access::EndLease(_) | Access::Changes(_))
     }
 
@@ -225,7 +225,7 @@ impl Operation {
     }
 
     /// An operation about several objects, which the history does not keep apart.
-    pub fn of_several(f: impl Into<Cow<'static, str>>, value: Value, steps: Vec<Step>) -> Operation {
+    pub(crate) fn of_several(f: impl Into<Cow<'static, str>>, value: Value, steps: Vec<Step>) -> Operation {
         Operation {
             f: f.into(),
             key: None,
@@ -257,7 +257,7 @@ impl Operation {
 
     /// The same operation, with another [`Operation::result`].
     #[must_use]
-    pub fn returning(self, result: ResultOf) -> Operation {
+    pub(crate) fn returning(self, result: ResultOf) -> Operation {
         Operation { result, ..self }
     }
 

@@ -16,7 +16,7 @@ const DECAY: u64 = 256;
 
 /// The timeout of operations. All clients of a run share it.
 #[derive(Debug)]
-pub struct OperationTimeout {
+pub(crate) struct OperationTimeout {
     fixed: Option<Duration>,
     /// The latency of the slowest recent success.
     slowest_ns: AtomicU64,
@@ -26,12 +26,12 @@ pub struct OperationTimeout {
 
 impl OperationTimeout {
     /// A timeout that is always `fixed`, or follows the latency if that is `None`.
-    pub fn new(fixed: Option<Duration>) -> OperationTimeout {
+    pub(crate) fn new(fixed: Option<Duration>) -> OperationTimeout {
         OperationTimeout { fixed, slowest_ns: AtomicU64::new(0), succeeded_ns: AtomicU64::new(0) }
     }
 
     /// Notes that an operation succeeded after `latency` at this time of the run.
-    pub fn learn(&self, latency: Duration, now_ns: u64) {
+    pub(crate) fn learn(&self, latency: Duration, now_ns: u64) {
         // Clients may overwrite each other's values. The next success repairs that.
         let slowest_ns = self.slowest_ns.load(Ordering::Relaxed);
         let slowest_ns = (slowest_ns - slowest_ns.div_ceil(DECAY)).max(latency.as_nanos() as u64);
@@ -40,7 +40,7 @@ impl OperationTimeout {
     }
 
     /// The timeout of an operation that starts at this time of the run.
-    pub fn at(&self, now_ns: u64) -> Duration {
+    pub(crate) fn at(&self, now_ns: u64) -> Duration {
         self.fixed.unwrap_or_else(|| {
             let slowest_ns = self.slowest_ns.load(Ordering::Relaxed);
             // If no answer comes in time, there is nothing to learn from. So the timeout also grows with the outage, but slowly,

@@ -111,7 +111,7 @@ impl Recorder {
 
     /// A recorder of the same history that names the workload in each event.
     #[must_use]
-    pub fn of_workload(&self, workload: &str) -> Recorder {
+    pub(crate) fn of_workload(&self, workload: &str) -> Recorder {
         Recorder { workload: Some(workload.into()), ..self.clone() }
     }
 
@@ -130,7 +130,7 @@ impl Recorder {
     }
 
     /// Waits while the load is paused, or too many lines have not been taken. To be called before an operation is invoked.
-    pub async fn wait_for_room(&self) {
+    pub(crate) async fn wait_for_room(&self) {
         let must_wait =
             |inner: MutexGuard<'_, Inner>| inner.is_load_paused || inner.lines.len() > WAITING_BYTES_MAX;
         while must_wait(self.lock()) {
@@ -268,7 +268,7 @@ impl Recorder {
     }
 
     /// The number of a process that has done nothing yet.
-    pub fn new_process(&self) -> u64 {
+    pub(crate) fn new_process(&self) -> u64 {
         let mut inner = self.lock();
         inner.next_process += 1;
         inner.next_process - 1

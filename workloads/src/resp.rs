@@ -115,7 +115,7 @@ impl Connection {
     ///
     /// # Errors
     /// As [`Connection::call`].
-    pub async fn call_together(&self, requests: &[Vec<String>]) -> io::Result<Reply> {
+    pub(crate) async fn call_together(&self, requests: &[Vec<String>]) -> io::Result<Reply> {
         let (last, others) = requests.split_last().expect("at least one request");
         for request in others {
             self.send(request)?;

@@ -95,7 +95,7 @@ impl Model for Text {
 
 /// Registers that transactions read and write together. All have the same initial value.
 #[derive(Debug)]
-pub struct Registers {
+pub(crate) struct Registers {
     initial: Datum,
     /// The values of all registers, without initial values at the end.
     states: Interned<Vec<Datum>>,
@@ -108,7 +108,7 @@ type Step = (u32, MicroOperation);
 
 impl Registers {
     /// Registers with this initial value.
-    pub fn new(initial: Datum) -> Registers {
+    pub(crate) fn new(initial: Datum) -> Registers {
         let states = Interned::new(Vec::new());
         Registers { initial, states, names: Numbering::default(), transactions: Numbering::default() }
     }

@@ -30,11 +30,14 @@ use crate::sorting::inserted;
 pub use counter::Counter;
 pub use etcd::Etcd;
 pub(crate) use interned::Numbering;
+pub(crate) use map::Registers;
 pub(crate) use map::{LISTS, MicroOperation, REGISTERS, Syntax, steps_of};
-pub use map::{Registers, Text, TextCall};
+pub use map::{Text, TextCall};
 pub use model::{Access, ElementEffect, Model, TextEffect};
-pub use number::{NumberCall, NumberRegister};
-pub use owned_lock::{LockCall, LockKind, OwnedLock};
+pub use number::NumberCall;
+pub(crate) use number::NumberRegister;
+pub use owned_lock::LockCall;
+pub(crate) use owned_lock::{LockKind, OwnedLock};
 pub(crate) use owners::{field, named_client};
 pub(crate) use program::Partition;
 pub use program::{Ask, ProgramModel};
@@ -260,7 +263,7 @@ impl ModelKind {
 
     /// Whether it says what becomes of each element, and not in which order operations take effect. Its consistency model
     /// is `integrity`.
-    pub fn tracks_elements(self) -> bool {
+    pub(crate) fn tracks_elements(self) -> bool {
         matches!(
             self,
             ModelKind::UniqueIds

@@ -9,7 +9,7 @@ use crate::history::{Datum, History, Operation, Outcome};
 
 /// The model of one number.
 #[derive(Debug)]
-pub struct NumberRegister {
+pub(crate) struct NumberRegister {
     initial: Option<i64>,
 }
 
@@ -30,7 +30,7 @@ pub enum NumberCall {
 
 impl NumberRegister {
     /// A register with this initial value. If it is no integer, there is no number at first.
-    pub fn new(initial: Datum) -> NumberRegister {
+    pub(crate) fn new(initial: Datum) -> NumberRegister {
         NumberRegister { initial: initial.as_integer() }
     }
 }

@@ -17,7 +17,7 @@ use crate::history::{Datum, History, Operation, Outcome};
 
 /// The kind of lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LockKind {
+pub(crate) enum LockKind {
     /// One owner, who may acquire it again if it is reentrant.
     Mutex {
         /// Whether its owner may acquire it again.
@@ -31,7 +31,7 @@ pub enum LockKind {
 
 /// The model of one lock.
 #[derive(Debug)]
-pub struct OwnedLock {
+pub(crate) struct OwnedLock {
     kind: LockKind,
     owners: Owners,
     /// Numbers as states, as for other objects: the searches are compiled once for each type of state.
@@ -71,7 +71,7 @@ enum Action {
 
 impl OwnedLock {
     /// A free lock.
-    pub fn new(kind: LockKind) -> OwnedLock {
+    pub(crate) fn new(kind: LockKind) -> OwnedLock {
         OwnedLock { kind, owners: Owners::default(), states: Interned::new(Held::default()) }
     }
 

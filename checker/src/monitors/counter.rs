@@ -12,7 +12,7 @@ use super::{CounterCall, Decision, OrderBuilder, Timed};
 use crate::lists::sorted;
 
 /// Decides a counter. `None` if the numbers added are not all equal; zeros are ignored.
-pub fn decide_counter(timed: &[Timed<CounterCall>]) -> Option<Decision> {
+pub(crate) fn decide_counter(timed: &[Timed<CounterCall>]) -> Option<Decision> {
     let violation = |impossible| Decision::Violation(vec![impossible]);
     Some(Counter::of(timed)?.map_or_else(violation, |counter| counter.decide()))
 }

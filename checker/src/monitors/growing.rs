@@ -26,7 +26,7 @@ pub trait Snapshots {
 
 /// Decides an append-only list or a set. `None` if a value may have been removed, or if a value that was read was
 /// appended to a list more than once.
-pub fn decide_growing(
+pub(crate) fn decide_growing(
     timed: &[Timed<CollectionCall>],
     snapshots: &dyn Snapshots,
     is_list: bool,

@@ -26,10 +26,11 @@ mod stack;
 
 use calls::OrderBuilder;
 pub use calls::{CollectionCall, CounterCall, Decision, RegisterCall, SemaphoreCall, Timed};
-pub use counter::decide_counter;
-pub use growing::{Snapshots, decide_growing};
-pub use queue::decide_queue;
+pub(crate) use counter::decide_counter;
+pub use growing::Snapshots;
+pub(crate) use growing::decide_growing;
+pub(crate) use queue::decide_queue;
 pub(crate) use register::compact_register;
-pub use register::decide_register;
-pub use semaphore::decide_semaphore;
-pub use stack::decide_stack;
+pub(crate) use register::decide_register;
+pub(crate) use semaphore::decide_semaphore;
+pub(crate) use stack::decide_stack;

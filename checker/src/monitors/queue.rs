@@ -19,7 +19,7 @@ use crate::lists::sorted;
 use crate::sorting::SharedSort;
 
 /// Decides a queue. `None` if a value was enqueued twice, or `null` was enqueued.
-pub fn decide_queue(timed: &[Timed<CollectionCall>]) -> Option<Decision> {
+pub(crate) fn decide_queue(timed: &[Timed<CollectionCall>]) -> Option<Decision> {
     let decided = Items::of(timed)?.and_then(|mut items| {
         let gaps = match items.uncertain_takes.is_empty() || items.all.iter().all(|item| item.take != NONE) {
             true => gaps(&items, |_| true, &[])?,

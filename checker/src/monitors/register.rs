@@ -50,7 +50,7 @@ impl Cluster {
 /// twice, or the initial value was written again. Writes with unknown outcome count only if their value was observed.
 ///
 /// A mismatch does not identify a write. So with mismatches, the result is also `None` if the monitor finds no order and no violation.
-pub fn decide_register(timed: &[Timed<RegisterCall>], values: usize) -> Option<Decision> {
+pub(crate) fn decide_register(timed: &[Timed<RegisterCall>], values: usize) -> Option<Decision> {
     Register::of(timed, values)?.map_or_else(|core| Some(Decision::Violation(core)), Register::decide)
 }
 

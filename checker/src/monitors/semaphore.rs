@@ -11,7 +11,7 @@ use std::collections::BinaryHeap;
 use super::{Decision, OrderBuilder, SemaphoreCall, Timed};
 
 /// Decides a semaphore with this many permits. It always succeeds.
-pub fn decide_semaphore(timed: &[Timed<SemaphoreCall>], permits: u32) -> Decision {
+pub(crate) fn decide_semaphore(timed: &[Timed<SemaphoreCall>], permits: u32) -> Decision {
     let completed = |at: &u32| Some((timed[*at as usize].completed?, *at));
     let mut ends: Vec<(u32, u32)> = (0..timed.len() as u32).filter_map(|at| completed(&at)).collect();
     ends.sort_unstable();

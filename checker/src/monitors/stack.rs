@@ -25,7 +25,7 @@ use parts::{Part, Parts};
 
 /// Decides a stack. `None` if a value was pushed twice, or `null` was pushed, or if the result depends on which values
 /// were removed by pops with unknown outcome.
-pub fn decide_stack(timed: &[Timed<CollectionCall>]) -> Option<Decision> {
+pub(crate) fn decide_stack(timed: &[Timed<CollectionCall>]) -> Option<Decision> {
     let decided = match Items::of(timed)? {
         Err(core) => Err(core),
         Ok(items) if uncertain::can_matter(&items) => decide_with_uncertain_pops(&items)?,

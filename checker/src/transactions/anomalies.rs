@@ -30,7 +30,7 @@ pub(super) fn level(consistency: Consistency) -> Option<Level> {
 
 impl IsolationAnomaly {
     /// Whether `consistency` always forbids it.
-    pub fn is_forbidden_by(self, consistency: Consistency) -> bool {
+    pub(crate) fn is_forbidden_by(self, consistency: Consistency) -> bool {
         // They forbid some read skews too, but only the cycle itself shows which.
         if matches!(consistency, Consistency::ReadAtomic | Consistency::Causal) {
             let breaks_read_committed =

@@ -45,7 +45,7 @@ pub use process::ProcessClocks;
 pub use threads::StoppedThreads;
 
 /// Time after which a clock with a wrong speed is wrong enough to be measured.
-pub const SKEW_SHOWS_AFTER_MS: u64 = 25;
+pub(crate) const SKEW_SHOWS_AFTER_MS: u64 = 25;
 /// The largest sum of [`ClockReading::error_ns`] and [`ClockReading::uncertain_ns`] that proves a change.
 pub const EXACT_NS: i64 = 1_000_000;
 
@@ -116,7 +116,7 @@ impl ClockChange {
     }
 
     /// Whether it takes a while until the clocks are measurably wrong.
-    pub fn is_gradual(&self) -> bool {
+    pub(crate) fn is_gradual(&self) -> bool {
         [self.wall, self.monotonic]
             .iter()
             .any(|deviation| matches!(deviation, Deviation::Skew(_) | Deviation::Sway(..)))

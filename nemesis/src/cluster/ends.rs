@@ -244,7 +244,7 @@ impl Cluster {
     }
 
     /// From now on, it is a crash if a node ends by itself, except for these.
-    pub fn allow_exits(&mut self, nodes: &BTreeSet<usize>) {
+    pub(crate) fn allow_exits(&mut self, nodes: &BTreeSet<usize>) {
         for node in 0..self.len() {
             self.ends.mark(node);
             self.ends.excuses[node].may_end = nodes.contains(&node);
@@ -282,7 +282,7 @@ impl Cluster {
     }
 
     /// The nodes that ended because of a fault and are still down.
-    pub fn ended_by_fault(&self) -> Vec<usize> {
+    pub(crate) fn ended_by_fault(&self) -> Vec<usize> {
         (0..self.len()).filter(|&node| self.ends.excuses[node].ended_by_fault).collect()
     }
 

@@ -77,7 +77,7 @@ impl Cluster {
     ///
     /// # Errors
     /// If its arguments do not name its address: then it cannot know the new one either.
-    pub fn move_to(&mut self, node: usize, host: usize) -> Result<(), ClusterError> {
+    pub(crate) fn move_to(&mut self, node: usize, host: usize) -> Result<(), ClusterError> {
         let address = self.hosts.addresses(node).client.ip().to_string();
         let Launch { spec, host: place, .. } = &mut self.nodes[node].launch;
         let has_address = |argument: &OsString| argument.to_string_lossy().contains(&address);
@@ -101,7 +101,7 @@ impl Cluster {
     }
 
     /// Whether a node has no data and must not be started yet.
-    pub fn is_wiped(&self, node: usize) -> bool {
+    pub(crate) fn is_wiped(&self, node: usize) -> bool {
         self.nodes[node].launch.is_wiped
     }
 

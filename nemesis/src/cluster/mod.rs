@@ -143,13 +143,13 @@ impl Cluster {
     }
 
     /// The program that a node runs, according to the kernel. `None` if it is down.
-    pub fn running_program(&self, node: usize) -> Option<PathBuf> {
+    pub(crate) fn running_program(&self, node: usize) -> Option<PathBuf> {
         let process = self.process(node)?;
         std::fs::read_link(format!("/proc/{}/exe", process.main_id())).ok()
     }
 
     /// The node on whose host a node runs, according to the kernel. `None` if it is down.
-    pub fn running_on(&self, node: usize) -> Option<usize> {
+    pub(crate) fn running_on(&self, node: usize) -> Option<usize> {
         let process = self.process(node)?;
         let namespace = std::fs::metadata(format!("/proc/{}/ns/net", process.main_id())).ok()?.ino();
         let is_there = |host: &usize| {
@@ -237,7 +237,7 @@ impl Cluster {
     }
 
     /// Starts a second process of a node, beside the first. Returns its number.
-    pub fn start_twin(&mut self, node: usize) -> Result<u32, ClusterError> {
+    pub(crate) fn start_twin(&mut self, node: usize) -> Result<u32, ClusterError> {
         self.note_twin(node, true);
         let Node { launch, twin, spawner, .. } = &mut self.nodes[node];
         let spawner = spawner.as_ref().unwrap_or(&self.spawner);
@@ -245,7 +245,7 @@ impl Cluster {
     }
 
     /// How the second process of a node ended, and the last line of its log. `None` while it runs.
-    pub fn twin_ended(&mut self, node: usize) -> Option<String> {
+    pub(crate) fn twin_ended(&mut self, node: usize) -> Option<String> {
         let twin = &mut self.nodes[node].twin;
         let status = twin.as_mut()?.ended()?;
         let end = format!("{}: {}", process::describe(status), twin.take()?.log_tail());
@@ -259,7 +259,7 @@ impl Cluster {
     }
 
     /// Kills second processes of nodes.
-    pub fn kill_twins(&mut self, nodes: &[usize]) -> Result<(), ClusterError> {
+    pub(crate) fn kill_twins(&mut self, nodes: &[usize]) -> Result<(), ClusterError> {
         for &node in nodes {
             if let Some(mut twin) = self.nodes[node].twin.take() {
                 twin.refresh();

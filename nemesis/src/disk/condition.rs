@@ -34,7 +34,7 @@ pub struct DiskCondition {
 pub const ALWAYS: u32 = u32::MAX;
 
 /// For [`DiskCondition::stall_in`]: only the next sync hangs.
-pub const ONCE: u32 = u32::MAX;
+const ONCE: u32 = u32::MAX;
 
 /// What there is no room for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]

@@ -60,13 +60,13 @@ pub(crate) use undo::Promise;
 use whole_syncs::WholeSyncs;
 
 pub use catalog::CrashPoint;
-pub use condition::{ALWAYS, DiskCondition, Full, ONCE};
+pub use condition::{ALWAYS, DiskCondition, Full};
 pub(crate) use crash_points::Trap;
 pub use effects::DiskCounts;
 pub use mount::{Mount, enter_mount_namespace};
 pub use pick::Bit;
 pub use probe_call::{PROBE_SECTORS, ProbeCall};
-pub use proof::{ASSUMES, DiskProbe};
+pub use proof::DiskProbe;
 pub use undo::{Loss, LostData};
 
 /// The earlier copy of the data, in the folder `disk`.
@@ -253,7 +253,7 @@ impl Disks {
     }
 
     /// Makes all syncs of these nodes fail until [`Disks::lose`], also those that have begun. The nodes must be about to end.
-    pub fn power_off(&self, nodes: &[usize]) {
+    pub(crate) fn power_off(&self, nodes: &[usize]) {
         nodes.iter().for_each(|&node| self.disks[node].probe.mount.power_off());
     }
 

@@ -185,7 +185,7 @@ impl Mount {
     }
 
     /// Whether errors that happen a limited number of times are left to programs. Otherwise calls of the controller may fail instead.
-    pub fn spare_probes(&self, are_spared: bool) {
+    pub(crate) fn spare_probes(&self, are_spared: bool) {
         locked(&self.files.faults.effects).spares_probes = are_spared;
     }
 
@@ -196,7 +196,7 @@ impl Mount {
 
     /// From now on, no sync succeeds, not even one that has begun, until [`Mount::lose`] has lost the unsynced data. The programs that use
     /// the folder must be about to end.
-    pub fn power_off(&self) {
+    pub(crate) fn power_off(&self) {
         self.files.faults.is_off.store(true, Ordering::Relaxed);
     }
 
@@ -252,7 +252,7 @@ impl Mount {
     }
 
     /// Makes a call on a file of the program.
-    pub fn probe_on(&self, call: ProbeCall, file: &Path) -> io::Result<(Duration, u64)> {
+    pub(crate) fn probe_on(&self, call: ProbeCall, file: &Path) -> io::Result<(Duration, u64)> {
         probe_call::make(call, &self.mount_point.join(file))
     }
 

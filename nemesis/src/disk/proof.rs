@@ -13,7 +13,7 @@ use super::probe_call::{PROBE_MIDDLE, PROBE_SECTORS, ProbeCall};
 use super::undo::{BeyondExt4, LostData};
 
 /// In the evidence of a power loss that took more than ext4 would, the assumptions follow these words, up to the next semicolon.
-pub const ASSUMES: &str = "ext4 would have kept more, so this assumes that ";
+const ASSUMES: &str = "ext4 would have kept more, so this assumes that ";
 
 /// How long to wait for a program to meet an error that happens once.
 const PROGRAM_TIMEOUT: Duration = Duration::from_millis(500);
@@ -233,7 +233,7 @@ impl DiskProbe {
     }
 
     /// Proves that the unsynced data in the file for probes is lost: all of it, or some sectors if the write was torn.
-    pub fn prove_lost(&self, is_torn: bool) -> Result<String, String> {
+    pub(crate) fn prove_lost(&self, is_torn: bool) -> Result<String, String> {
         let LostData { files, blocks, kept_sectors, names } = self.lost;
         let kept = if is_torn { format!(" ({kept_sectors} sectors kept)") } else { String::new() };
         let paths = self.lost_paths();

@@ -15,7 +15,9 @@ use crate::admin::OwnFault;
 pub(super) const INFO: FaultInfo = FaultInfo {
     name: "own",
     color: COLORS[0],
-    deck: |_, _, _| cards(None, &[Target::Leader, Target::One]),
+    deck: |spec, _, _| {
+        cards(None, &spec.target.map_or(vec![Target::Leader, Target::One], |target| vec![target]))
+    },
     is_remote: true,
     undo: "none",
     // The injector takes this only if the system has lost the fault since the plan was made. The system then refuses it.

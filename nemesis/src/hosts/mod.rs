@@ -179,7 +179,7 @@ impl Hosts {
     }
 
     /// Why links between nodes cannot be cut, with a hint; `None` if they can.
-    pub fn missing_filter(&self) -> Option<String> {
+    pub(crate) fn missing_filter(&self) -> Option<String> {
         match &self.kind {
             Kind::Remote(remote) => remote.missing_filter(),
             Kind::Namespaces(_) | Kind::Proxies(_) => None,

@@ -54,7 +54,7 @@ impl Measurement {
     }
 
     /// Bytes that the usual number of datagrams sends over each link.
-    pub fn bytes_per_link() -> u64 {
+    pub(crate) fn bytes_per_link() -> u64 {
         DATAGRAMS * DATAGRAM_BYTES as u64
     }
 }

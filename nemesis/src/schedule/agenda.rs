@@ -69,7 +69,7 @@ impl<'a> Agenda<'a> {
     }
 
     /// When something will be due next, as far as that is known.
-    pub fn next_ms(&self) -> Option<u64> {
+    pub(crate) fn next_ms(&self) -> Option<u64> {
         self.times().map(|(at_ms, _, _)| at_ms).min()
     }
 
@@ -96,13 +96,13 @@ impl<'a> Agenda<'a> {
     }
 
     /// The fault waits for its trigger from now on.
-    pub fn set_waiting(&mut self, planned: &PlannedFault, now_ms: u64) {
+    pub(crate) fn set_waiting(&mut self, planned: &PlannedFault, now_ms: u64) {
         let within_ms = planned.when.as_ref().map_or(0, |trigger| trigger.within_ms);
         self.states[planned.id as usize] = FaultState::Waiting { until_ms: now_ms + within_ms };
     }
 
     /// The fault was injected.
-    pub fn set_active(&mut self, planned: &PlannedFault, now_ms: u64) {
+    pub(crate) fn set_active(&mut self, planned: &PlannedFault, now_ms: u64) {
         // A fault with a fixed start has a fixed end, even if injecting it took long.
         let is_fixed = planned.after.is_none() && planned.when.is_none();
         let begun_ms = if is_fixed { planned.at_ms } else { now_ms };
@@ -110,12 +110,12 @@ impl<'a> Agenda<'a> {
     }
 
     /// The fault was undone or skipped.
-    pub fn set_over(&mut self, planned: &PlannedFault, now_ms: u64) {
+    pub(crate) fn set_over(&mut self, planned: &PlannedFault, now_ms: u64) {
         self.states[planned.id as usize] = FaultState::Over { at_ms: now_ms };
     }
 
     /// The faults that were neither injected nor skipped.
-    pub fn not_begun(&self) -> Vec<&'a PlannedFault> {
+    pub(crate) fn not_begun(&self) -> Vec<&'a PlannedFault> {
         let faults = self.schedule.faults.iter().zip(&self.states);
         let open = |state: &FaultState| matches!(state, FaultState::Pending | FaultState::Waiting { .. });
         faults.filter(|(_, state)| open(state)).map(|(planned, _)| planned).collect()

@@ -82,7 +82,7 @@ const EVENTS: [(RaftEvent, &str); 9] = [
 ///
 /// # Errors
 /// When there is no such event, or no node can have that name.
-pub fn parse_event(text: &str) -> Result<(RaftEvent, Option<NodeNumber>), String> {
+pub(crate) fn parse_event(text: &str) -> Result<(RaftEvent, Option<NodeNumber>), String> {
     match text.split_once('@') {
         Some((event, node)) => Ok((event.parse()?, Some(parse_node(node)?))),
         None => Ok((text.parse()?, None)),
@@ -93,7 +93,7 @@ pub fn parse_event(text: &str) -> Result<(RaftEvent, Option<NodeNumber>), String
 ///
 /// # Errors
 /// When no node can have that name.
-pub fn parse_node(text: &str) -> Result<NodeNumber, String> {
+pub(crate) fn parse_node(text: &str) -> Result<NodeNumber, String> {
     text.parse().map_err(|_| format!("`{text}` is not a node (hint: `n1` is the first)"))
 }
 

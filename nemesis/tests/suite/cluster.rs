@@ -280,6 +280,7 @@ fn the_ledger_has_what_reports_need_to_know_about_a_fault() {
 
 /// The controller may be unable to reach the leader, for example because another fault delays its answers.
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_fault_that_is_aimed_at_the_leader_never_affects_another_node() {
     let (second, limit) = (Duration::from_secs(1), Duration::from_secs(2));
     let check = |faults: &str| {

@@ -138,6 +138,7 @@ fn a_wait_for_the_recovery_postpones_later_faults_but_not_the_end() {
 
 /// The time limit is zero, so the run is behind its schedule from the start.
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_kind_that_a_late_run_skipped_is_injected_after_the_healing() {
     let folder = tempfile::tempdir().expect("a folder");
     let lines = carry_out(folder.path(), "[[fault]]\nfault = 'pause@n1'\nat = '1m'\nfor = '100ms'");

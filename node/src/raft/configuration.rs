@@ -57,7 +57,7 @@ impl Configuration {
     }
 
     /// The greatest value that a quorum has reached; `None` without voters.
-    pub fn reached_by<T: Ord + Copy>(&self, value: impl Fn(NodeId) -> T) -> Option<T> {
+    pub(crate) fn reached_by<T: Ord + Copy>(&self, value: impl Fn(NodeId) -> T) -> Option<T> {
         let reached = |set: &BTreeSet<NodeId>| {
             // This runs several times for each message, and nearly every cluster fits on the stack.
             let mut values: SmallVec<[T; 8]> = set.iter().map(|&node| value(node)).collect();

@@ -479,7 +479,7 @@ impl Raft {
     }
 
     /// The number of configurations in the log after `index`.
-    pub fn configurations_after(&self, index: Index) -> usize {
+    pub(crate) fn configurations_after(&self, index: Index) -> usize {
         self.log.configurations_after(index)
     }
 
@@ -489,7 +489,7 @@ impl Raft {
     }
 
     /// Snapshots that followers may still need.
-    pub fn snapshots_in_use(&self) -> BTreeSet<EntryId> {
+    pub(crate) fn snapshots_in_use(&self) -> BTreeSet<EntryId> {
         let sent = self.followers().into_iter().flat_map(BTreeMap::values).filter_map(Progress::snapshot);
         sent.chain(&self.snapshot).map(|snapshot| snapshot.last).collect()
     }
@@ -503,13 +503,13 @@ impl Raft {
     }
 
     /// Bytes of committed entries after the latest snapshot.
-    pub fn bytes_after_snapshot(&self) -> u64 {
+    pub(crate) fn bytes_after_snapshot(&self) -> u64 {
         let since = self.snapshot.as_ref().map_or(Index(0), |snapshot| snapshot.last.index);
         self.log.bytes_after(since) - self.log.bytes_after(self.commit)
     }
 
     /// Bytes of entries in memory.
-    pub fn log_bytes(&self) -> u64 {
+    pub(crate) fn log_bytes(&self) -> u64 {
         self.log.bytes_after(self.log.base().index)
     }
 

@@ -241,7 +241,7 @@ impl Replica {
     }
 
     /// Begins a snapshot, unless one is in progress or the latest one has all applied entries.
-    pub fn make_snapshot(&mut self) {
+    pub(crate) fn make_snapshot(&mut self) {
         self.save(None);
     }
 

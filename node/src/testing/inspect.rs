@@ -27,11 +27,11 @@ pub fn inspect(folder: &Path, node: NodeId) -> Result<Recovered, StorageError> {
 pub(super) struct DiskCopy {
     files: BTreeMap<String, Bytes>,
     /// What happens to the next write.
-    pub(super) failure: Option<Failure>,
+    pub(super) failure: Option<DiskFault>,
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Failure {
+pub(super) enum DiskFault {
     /// It fails with this error.
     Write(ErrorKind),
     /// It seems to succeed. Then its sync fails, and its data is lost.
@@ -74,11 +74,11 @@ impl Disk for DiskCopy {
 
     fn write_at(&mut self, name: &str, offset: u64, bytes: &[u8]) -> io::Result<()> {
         match self.failure {
-            Some(Failure::Write(error)) => {
+            Some(DiskFault::Write(error)) => {
                 self.failure = None;
                 return Err(error.into());
             }
-            Some(Failure::Sync) => return Ok(()),
+            Some(DiskFault::Sync) => return Ok(()),
             None => {}
         }
         let (mut content, end) = (BytesMut::from(self.take(name)?), offset as usize + bytes.len());
@@ -89,7 +89,7 @@ impl Disk for DiskCopy {
     }
 
     fn sync(&mut self, _: &str) -> io::Result<()> {
-        let failure = self.failure.take_if(|failure| matches!(failure, Failure::Sync));
+        let failure = self.failure.take_if(|failure| matches!(failure, DiskFault::Sync));
         failure.map_or(Ok(()), |_| Err(ErrorKind::Other.into()))
     }
 

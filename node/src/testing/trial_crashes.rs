@@ -13,7 +13,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::findings::Finding;
-use super::inspect::{DiskCopy, Failure};
+use super::inspect::{DiskCopy, DiskFault};
 use crate::raft::{
     Chunk, Entry, EntryId, HardState, Index, Payload, Recovered, Snapshot, Time, Write, WriteId,
 };
@@ -38,10 +38,10 @@ pub enum Pace {
 }
 
 /// What may happen to the first write after a recovery, and the words for it.
-const FAILURES: [(Failure, &str); 3] = [
-    (Failure::Write(ErrorKind::StorageFull), "a full disk"),
-    (Failure::Write(ErrorKind::Other), "a failed write"),
-    (Failure::Sync, "a failed sync"),
+const FAILURES: [(DiskFault, &str); 3] = [
+    (DiskFault::Write(ErrorKind::StorageFull), "a full disk"),
+    (DiskFault::Write(ErrorKind::Other), "a failed write"),
+    (DiskFault::Sync, "a failed sync"),
 ];
 
 /// A copy of the files, and what a recovery has found in it.

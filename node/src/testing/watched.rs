@@ -69,7 +69,7 @@ impl<D: Disk> Watched<D> {
     }
 
     /// Notes that the node has saved a snapshot up to this entry.
-    pub fn note_snapshot(&mut self, last: EntryId) {
+    pub(crate) fn note_snapshot(&mut self, last: EntryId) {
         if let Some(crashes) = &mut self.crashes {
             crashes.note_snapshot(last);
         }

@@ -58,7 +58,7 @@ pub(super) fn section(results: &Results, faults: &[FaultSpan]) -> Markup {
                         b { "Forced: " } "the part of it in which the group lacked what it needs. That part does not count as recovery."
                     }
                 }
-                (timeline(&figures, results.nodes, faults))
+                (timeline(figures, results.nodes, faults))
             }
         }
     }

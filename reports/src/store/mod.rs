@@ -182,7 +182,7 @@ impl Store {
 const DELETED: &str = ".deleted-";
 
 /// The folder of all tunings. No run can have this name.
-pub const TUNINGS: &str = "tunings";
+pub(crate) const TUNINGS: &str = "tunings";
 
 /// Checks that a run can have this name.
 ///

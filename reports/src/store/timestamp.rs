@@ -19,7 +19,7 @@ impl UtcTime {
     }
 
     /// The time that [`UtcTime::compact`] wrote. `None` if `text` has any other form.
-    pub fn parse_compact(text: &str) -> Option<UtcTime> {
+    pub(crate) fn parse_compact(text: &str) -> Option<UtcTime> {
         let time = UtcTime(NaiveDateTime::parse_from_str(text, COMPACT).ok()?.and_utc());
         // This also refuses times before 1970 and leap seconds.
         (UtcTime::from_seconds(time.seconds()) == time && time.compact() == text).then_some(time)
@@ -31,7 +31,7 @@ impl UtcTime {
     }
 
     /// The time so many seconds after the start of 1970.
-    pub fn from_seconds(seconds: u64) -> UtcTime {
+    pub(crate) fn from_seconds(seconds: u64) -> UtcTime {
         let time = i64::try_from(seconds).ok().and_then(|seconds| DateTime::from_timestamp(seconds, 0));
         UtcTime(time.unwrap_or(DateTime::<Utc>::MAX_UTC))
     }

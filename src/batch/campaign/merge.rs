@@ -25,7 +25,7 @@ const PART: &str = ".merging-";
 
 /// Copy the runs of several stores into one
 #[derive(Debug, Args)]
-pub struct MergeArguments {
+pub(crate) struct MergeArguments {
     /// Stores to copy from; they do not change
     #[arg(required = true, value_name = "STORE")]
     stores: Vec<PathBuf>,

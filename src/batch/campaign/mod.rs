@@ -58,7 +58,7 @@ use campaign_file::{Campaign, Cell, Kind};
 use lines::Lines;
 use night_folder::{CANARY, NightFolder};
 
-pub use merge::MergeArguments;
+pub(crate) use merge::MergeArguments;
 pub(super) use night_folder::night_of;
 pub use night_folder::runs_of_nights;
 

@@ -26,7 +26,7 @@ const STACK_BYTES: usize = 8 << 20;
 
 /// The time and the memory that a check may use.
 #[derive(Debug)]
-pub struct Budget {
+pub(crate) struct Budget {
     start: Instant,
     time: Duration,
     /// Limit for the memory of the whole process.
@@ -38,7 +38,7 @@ pub struct Budget {
 }
 
 /// A check that did not stop in time.
-pub struct Abandoned {
+pub(crate) struct Abandoned {
     /// Which limit was reached, how far the check had come, and a hint.
     pub reason: String,
     /// Operations that were read.
@@ -65,7 +65,7 @@ impl Worker {
 
 impl Budget {
     /// A budget whose time begins now.
-    pub fn new(time: Duration, memory_bytes: usize) -> Budget {
+    pub(crate) fn new(time: Duration, memory_bytes: usize) -> Budget {
         Budget::with_slack(time, memory_bytes, SLACK_BYTES.max(memory_bytes / 16))
     }
 
@@ -82,22 +82,22 @@ impl Budget {
     }
 
     /// The time since it began.
-    pub fn elapsed(&self) -> Duration {
+    pub(crate) fn elapsed(&self) -> Duration {
         self.start.elapsed()
     }
 
     /// Whether a limit is exceeded.
-    pub fn is_spent(&self) -> bool {
+    pub(crate) fn is_spent(&self) -> bool {
         self.elapsed() > self.time || self.is_memory_exceeded.load(Ordering::Relaxed)
     }
 
     /// Notes how many operations have been read so far.
-    pub fn note_reading(&self, operations: usize) {
+    pub(crate) fn note_reading(&self, operations: usize) {
         self.operations_read.store(operations, Ordering::Relaxed);
     }
 
     /// Notes that the whole file has been read.
-    pub fn note_read(&self, operations: usize) {
+    pub(crate) fn note_read(&self, operations: usize) {
         self.note_reading(operations);
         self.is_whole_file_read.store(true, Ordering::Relaxed);
     }

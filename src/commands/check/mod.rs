@@ -67,7 +67,7 @@ Consistency models:
 /// Check recorded histories, or the traces of Raft nodes
 #[derive(Debug, Clone, Args)]
 #[command(after_long_help = NAMES)]
-pub struct CheckArguments {
+pub(crate) struct CheckArguments {
     /// History files, plain or packed (gzip, zstd); `-` for standard input; or folders: a run of rafture, Jepsen or Maelstrom, one
     /// file for each client, or a report of etcd's robustness tests. Or one trace for each node of a cluster, or a folder with them
     #[arg(required = true, value_name = "FILE")]

@@ -7,6 +7,7 @@ use rafture_checker::consistency::Consistency;
 use rafture_checker::history::{Datum, Reader};
 use rafture_checker::models::ModelKind;
 use rafture_checker::verdict::Verdict;
+use rafture_reports::migrate;
 use rafture_workloads::systems::described::Described;
 use rafture_workloads::systems::described::own::{OwnModel, OwnWorkload};
 use rafture_workloads::systems::{self, package};
@@ -29,9 +30,11 @@ pub(super) struct OwnWorkloads {
 impl OwnWorkloads {
     /// Those of the run that has recorded a file, or those of the flags. `None` if a model is to judge the file as a whole.
     pub(super) fn of(file: &Path, arguments: &CheckArguments) -> Result<Option<OwnWorkloads>, Error> {
-        let plan = folder_of_run(file).and_then(|folder| std::fs::read(folder.join("plan.json")).ok());
+        let path = folder_of_run(file).map(|folder| folder.join("plan.json"));
+        path.as_deref().map(migrate::refuse_later).transpose()?;
+        // Another program may have written a file of this name.
         let plan: serde_json::Value =
-            plan.and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
+            path.and_then(|path| migrate::File::Plan.read(&path).ok()).unwrap_or_default();
         let recorded =
             Vec::from_iter(plan["workload"].as_str().into_iter().flat_map(|names| names.split(',')));
         let mut names = arguments.workload.as_deref().map_or_else(|| recorded.clone(), |name| vec![name]);

@@ -21,7 +21,7 @@ use crate::output_file::OutputKind;
 
 /// Show, convert, cut and verify history files
 #[derive(Debug, Args)]
-pub struct HistoryArguments {
+pub(crate) struct HistoryArguments {
     #[command(subcommand)]
     command: HistoryCommand,
     /// Names of the fields or columns, such as `process=client,value=result,ignore=site`

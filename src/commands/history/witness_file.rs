@@ -39,7 +39,7 @@ struct Order {
     order: Vec<u32>,
 }
 
-pub struct Witness {
+pub(crate) struct Witness {
     /// The model that explains the history.
     pub model: ModelKind,
     /// The first value of every register.

@@ -35,11 +35,13 @@ fn is_found_beside_accepted_ones(switches: &[Switch]) {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn twenty_signatures_have_a_switch() {
     assert!(BTreeSet::from_iter(SWITCHES.map(|switch| switch.signature)).len() >= 20);
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn accepted_bugs_hide_no_lost_write_outage_or_dead_thread() {
     is_found_beside_accepted_ones(&named("lost-write refused-writes java"));
 }
@@ -130,6 +132,7 @@ fn is_green(accepted: &[Switch]) {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_night_with_all_switches_off_is_valid() {
     if has_python() {
         is_green(&[]);

@@ -33,6 +33,7 @@ cases! {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_build_is_compared_with_itself_only_on_request() {
     need!(has_python());
     let folder = files("merge-lacks-a-shard");
@@ -47,6 +48,7 @@ fn a_build_is_compared_with_itself_only_on_request() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_failed_run_is_no_old_side_after_a_rebuild_in_place() {
     need!(has_python());
     let folder = files("merge-lacks-a-shard");

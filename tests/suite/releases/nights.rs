@@ -57,6 +57,7 @@ fn next_night(stored: &Folder, keys: &str, code: i32) -> Value {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn the_next_night_has_the_whole_memory() {
     at_once(&NIGHTS, |(release, night)| {
         let stored = stored_by(release);

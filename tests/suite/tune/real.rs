@@ -98,6 +98,7 @@ fn check_trials(system: &str) {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn times_are_plausible_for_every_failure_of_our_leader() {
     check_trials("rafture");
 }
@@ -109,6 +110,7 @@ fn times_are_plausible_for_every_failure_of_an_etcd_leader() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn slow_disks_make_real_elections_longer() {
     if let Some(missing) = missing("rafture").or_else(disk::missing_requirement) {
         return skip(&missing);
@@ -129,6 +131,7 @@ fn slow_disks_make_real_elections_longer() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn false_elections_are_counted_under_every_disturbance() {
     if let Some(missing) = missing("rafture").or_else(disk::missing_requirement) {
         return skip(&missing);
@@ -149,6 +152,7 @@ fn false_elections_are_counted_under_every_disturbance() {
 }
 
 #[test]
+#[ignore = "second tier: slow, and always in CI"]
 fn a_leader_is_replaced_although_two_of_four_followers_have_short_logs() {
     if let Some(missing) = missing("rafture") {
         return skip(&missing);

@@ -231,7 +231,7 @@ impl Durations {
     }
 
     /// A range without an upper end is taken to end at `open_factor` times its lower end. `None` without any duration.
-    pub fn distribution(&self, open_factor: f64) -> Option<Distribution> {
+    pub(crate) fn distribution(&self, open_factor: f64) -> Option<Distribution> {
         let closed = |(&(low, high), &count): (&(u64, u64), &f64)| {
             let high = if high == OPEN { (low.max(1) as f64 * open_factor) as u64 } else { high };
             (count > 0.0).then_some((low, high, count))

@@ -43,7 +43,7 @@ use scrape::Scrapes;
 /// A new probe has an eighth of the weight in the moving average of etcd.
 const SPIKE_FACTOR: f64 = 8.0;
 /// Durations in an open last bucket are taken to be up to this many times its bound. The second factor shows how much that matters.
-pub const OPEN_FACTORS: [f64; 2] = [2.0, 10.0];
+pub(crate) const OPEN_FACTORS: [f64; 2] = [2.0, 10.0];
 
 /// A line of a file, and what is wrong with it.
 type Problem = (usize, String);

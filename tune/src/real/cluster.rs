@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use rafture_nemesis::cluster::Cluster;
 use rafture_nemesis::disk::DiskCondition;
 use rafture_nemesis::hosts::{Condition, Hosts, Link};
-use rafture_runner::{self as launcher, node_spec};
+use rafture_runner::launcher::{self, node_spec};
 use rafture_workloads::systems::described::operator::Operator;
 use rafture_workloads::systems::timing::Timing;
 use rafture_workloads::systems::{self, Layout, Settings, System};

@@ -26,7 +26,7 @@ use std::time::Duration;
 use rafture_nemesis::disk::{self, DiskCondition};
 use rafture_nemesis::hosts::{Condition, Link, NetworkChoice};
 use rafture_reports::tune::{FailureKind, Source, Steady, Timing, Trial};
-use rafture_runner::LatenessMonitor;
+use rafture_runner::launcher::LatenessMonitor;
 use rafture_workloads::systems::{self, Options, System};
 use tokio::sync::watch;
 

@@ -134,7 +134,7 @@ pub fn named(names: &str) -> Result<Vec<Box<dyn Workload>>, String> {
 }
 
 /// The same for a system that has these workloads of its own.
-pub fn named_beside(names: &str, own: &[OwnWorkload]) -> Result<Vec<Box<dyn Workload>>, String> {
+pub(crate) fn named_beside(names: &str, own: &[OwnWorkload]) -> Result<Vec<Box<dyn Workload>>, String> {
     let find = |name: &str| {
         if let Some(found) = own.iter().find(|one| one.name() == name) {
             return Ok(Box::new(found.clone()) as Box<dyn Workload>);
@@ -285,7 +285,7 @@ impl Chooser {
 
     /// The same choices for workload number `workload` of several on one cluster, which has keys of its own.
     #[must_use]
-    pub fn of_workload(self, workload: usize) -> Chooser {
+    pub(crate) fn of_workload(self, workload: usize) -> Chooser {
         Chooser { first_key: KEYS * workload, ..self }
     }
 
@@ -340,7 +340,7 @@ impl Chooser {
 
     /// A value that is used only once in a run, so that a read shows which write it saw. `17003` is the 17th value of
     /// client 3.
-    pub fn unique_value(&mut self) -> u64 {
+    pub(crate) fn unique_value(&mut self) -> u64 {
         self.written += 1;
         self.written * 1000 + self.client as u64
     }

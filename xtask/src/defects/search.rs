@@ -296,7 +296,7 @@ fn first_violation(results: &Results) -> Option<(f64, String, String)> {
         let seconds = rule.time_ns.unwrap_or(0) as f64 / 1e9;
         let (seconds, oracle) = match &*rule.name {
             _ if checker != "raft-invariants" => (seconds, checker),
-            "correct-steps" => (seconds, "steps"),
+            "self-check" => (seconds, "steps"),
             "progress" => (seconds, "liveness"),
             "final-logs" => (end, "final logs"),
             _ => (seconds, "invariants"),

@@ -7,11 +7,26 @@ use serde_json::json;
 
 use crate::command::{Folder, in_repository};
 
-#[test]
-fn the_searches_of_both_benchmarks_still_count() {
-    let archive = File::open(in_repository("tests/releases/d5153fe.tar.gz")).expect("an archive");
+fn stored_by(release: &str) -> Folder {
+    let archive = File::open(in_repository(&format!("tests/releases/{release}.tar.gz"))).expect("an archive");
     let stored = Folder::new();
     tar::Archive::new(GzDecoder::new(archive)).unpack(&stored).expect("it can be unpacked");
+    stored
+}
+
+#[test]
+fn all_scenarios_are_still_known() {
+    let stored = stored_by("08d8ff00");
+    let (names, list) = (stored.read("names.txt"), stored.end("world --scenario list").out);
+    let mut names = Vec::from_iter(names.lines().filter_map(|line| line.strip_prefix("scenario ")));
+    assert!(names.len() > 20, "{names:?}");
+    names.retain(|name| !list.split_whitespace().any(|word| word == *name));
+    assert_eq!(names, [""; 0]);
+}
+
+#[test]
+fn the_searches_of_both_benchmarks_still_count() {
+    let stored = stored_by("d5153fe");
     let page = stored.end("record --bugs bugs.toml --budget 8s --searches 0 --store benchmark");
     let row = page.out.lines().find(|line| line.starts_with("| `votes-twice`")).expect(&page.err);
     assert!(page.code == 0 && row.contains("1 of 1") && row.contains("1.2 s"), "{}", page.out);

@@ -267,7 +267,8 @@ fn sight(
             && early.iter().all(|other| other.signature() != one.signature())
     };
     let losses = lost.chain(late.iter().filter(|one| is_other_loss(one)));
-    let signatures = BTreeSet::from_iter(losses.map(|one| one.signature()));
+    let signatures =
+        BTreeSet::from_iter(losses.map(rafture_reports::results::violations::Violation::signature));
     // Only the end of a run decides that a write is lost. So the fault may have taken one that was merely late before.
     early.retain(|one| fault_ns.is_none() || !is_named(one, LOST_WRITE) && !is_named(one, LOST_OR_STALE));
     (signatures.into_iter().collect(), early)

@@ -133,7 +133,7 @@ impl Evidence {
                 self.shares.add(&old.service, &new.service);
             }
             None if self.is_alone() => {
-                self.comparison.shares.add_alone(&self.reference.service, &new.service)
+                self.comparison.shares.add_alone(&self.reference.service, &new.service);
             }
             None => {}
         }

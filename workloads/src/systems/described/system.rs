@@ -84,7 +84,7 @@ impl Described {
     }
 
     /// Whether clients have seen that this node carries out writes. It decides among nodes that may all lead.
-    pub fn accepts_writes(&self, node: usize) -> bool {
+    pub(crate) fn accepts_writes(&self, node: usize) -> bool {
         self.health.accepting.accepts(node) == Some(true)
     }
 

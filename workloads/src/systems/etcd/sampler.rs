@@ -144,20 +144,19 @@ fn sample(raft: RaftStatus, store: &Store) -> Result<Sample, String> {
         return Err("its Raft node has stopped".into());
     }
     let named = |member: String| Some(member).filter(|member| member != NOBODY);
-    let mut sample = Sample::default();
-    sample.role = Some(match &*raft.raft_state {
+    let role = Some(match &*raft.raft_state {
         "StateFollower" => Role::Follower,
         "StatePreCandidate" => Role::PreCandidate,
         "StateCandidate" => Role::Candidate,
         "StateLeader" => Role::Leader,
         other => return Err(format!("it has the unknown role `{other}`")),
     });
-    (sample.term, sample.commit) = (Some(raft.term), Some(raft.commit));
-    (sample.vote, sample.leader) = (named(raft.vote), named(raft.lead));
-    (sample.hash, sample.hash_at) = store.hash.clone().unzip();
+    let (hash, hash_at) = store.hash.clone().unzip();
     // The entry was applied before the members were listed, and no later one was committed after that.
-    sample.members = store.members.clone().filter(|(index, _)| *index == raft.commit).map(|(_, all)| all);
-    Ok(sample)
+    let members = store.members.clone().filter(|(index, _)| *index == raft.commit).map(|(_, all)| all);
+    let (term, commit, vote, leader) =
+        (Some(raft.term), Some(raft.commit), named(raft.vote), named(raft.lead));
+    Ok(Sample { role, term, commit, vote, leader, hash, hash_at, members, ..Sample::default() })
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use crate::systems::{is_program, missing_program};
 /// The environment variable that moves the cache.
 pub const CACHE_VARIABLE: &str = "XDG_CACHE_HOME";
 /// The file that an installation gets last.
-pub const COMPLETE: &str = "installed-by-rafture";
+pub(crate) const COMPLETE: &str = "installed-by-rafture";
 
 /// Cleans up when its input closes, and so also after this process was killed. Its arguments are the work folder, the package's folder,
 /// [`COMPLETE`], and the process group of the tools.

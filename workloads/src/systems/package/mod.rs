@@ -20,7 +20,7 @@ mod tools;
 use std::path::{Path, PathBuf};
 
 use super::{described, is_program, maelstrom};
-pub use cache::{CACHE_VARIABLE, COMPLETE, user_cache};
+pub use cache::{CACHE_VARIABLE, user_cache};
 pub use edits::{Edit, MARKS_VARIABLE};
 pub use recipe::{Recipe, check_word};
 

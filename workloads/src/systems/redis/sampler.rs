@@ -40,14 +40,12 @@ impl RedisSampler {
             return Err(io::Error::other(format!("`ROLE` got `{role}`")));
         };
         let leads = role.first() == Some(&Reply::Bulk("master".into()));
-        let mut sample = Sample::default();
-        sample.role = Some(if leads { Role::Leader } else { Role::Follower });
-        sample.leader = master.get("ip").zip(master.get("port")).map(|(ip, port)| format!("{ip}:{port}"));
+        let role = Some(if leads { Role::Leader } else { Role::Follower });
+        let leader = master.get("ip").zip(master.get("port")).map(|(ip, port)| format!("{ip}:{port}"));
         // The epoch is that of the master that the Sentinel names. Another master does not lead in it.
-        let is_replaced = leads && sample.leader != Some(self.server.to_string());
-        sample.term =
-            master.get("config-epoch").filter(|_| !is_replaced).and_then(|epoch| epoch.parse().ok());
-        Ok(sample)
+        let is_replaced = leads && leader != Some(self.server.to_string());
+        let term = master.get("config-epoch").filter(|_| !is_replaced).and_then(|epoch| epoch.parse().ok());
+        Ok(Sample { role, leader, term, ..Sample::default() })
     }
 }
 

@@ -101,22 +101,27 @@ impl StatusDescription {
     fn sample(&self, answer: &Variables) -> Result<Sample, String> {
         let number = |part| read(part, answer, "a number", whole_number);
         let text = |part| read(part, answer, "a text or a number", name);
-        let mut sample = Sample::default();
-        sample.term = number(&self.term)?;
-        sample.role =
-            read(&self.role, answer, "leader, follower, candidate, pre-candidate, true or false", role)?;
-        sample.learner = read(&self.role, answer, "a role", |value| Some(is_learner(value)))? == Some(true);
-        sample.vote = text(&self.vote)?;
-        sample.leader = text(&self.leader)?;
-        sample.last = number(&self.last)?;
-        sample.commit = number(&self.commit)?;
-        sample.applied = number(&self.applied)?;
-        sample.snapshot = number(&self.snapshot)?;
-        sample.members =
-            read(&self.members, answer, "a list of names", |all| all.as_array()?.iter().map(name).collect())?;
-        sample.hash = text(&self.hash)?;
-        sample.hash_at = text(&self.hash_at)?;
-        Ok(sample)
+        Ok(Sample {
+            term: number(&self.term)?,
+            role: read(
+                &self.role,
+                answer,
+                "leader, follower, candidate, pre-candidate, true or false",
+                role,
+            )?,
+            learner: read(&self.role, answer, "a role", |value| Some(is_learner(value)))? == Some(true),
+            vote: text(&self.vote)?,
+            leader: text(&self.leader)?,
+            last: number(&self.last)?,
+            commit: number(&self.commit)?,
+            applied: number(&self.applied)?,
+            snapshot: number(&self.snapshot)?,
+            members: read(&self.members, answer, "a list of names", |all| {
+                all.as_array()?.iter().map(name).collect()
+            })?,
+            hash: text(&self.hash)?,
+            hash_at: text(&self.hash_at)?,
+        })
     }
 }
 

@@ -81,7 +81,7 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
 /// The request certainly had no effect.
 #[derive(Debug)]
-pub enum Definite {
+pub(crate) enum Definite {
     /// Another node may carry it out.
     Refused(String),
     Failed(String),
