@@ -11,7 +11,7 @@ pub trait SharedSort<T> {
     /// As [`slice::sort_by`].
     fn order_by(&mut self, compare: impl Fn(&T, &T) -> Ordering);
 
-    /// As [`slice::sort_by_cached_key`] with a number as the key. [`pair`] makes one of two.
+    /// As [`slice::sort_by_cached_key`] with a number as the key. `pair` makes one of two.
     fn order_by_number<K: Into<u64>>(&mut self, key: impl Fn(&T) -> K);
 
     /// As [`slice::sort`].

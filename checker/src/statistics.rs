@@ -38,7 +38,7 @@ pub fn counts(history: &History) -> BTreeMap<String, Counts> {
     named.collect()
 }
 
-/// The kinds of `expected` that hardly ever succeeded: never, or fewer than [`OK_MIN`] times and in less than 1 % of all cases. The
+/// The kinds of `expected` that hardly ever succeeded: never, or fewer than `OK_MIN` times and in less than 1 % of all cases. The
 /// run proves nothing about these.
 pub fn untested<'a>(counts: &BTreeMap<String, Counts>, expected: &[&'a str]) -> Vec<(&'a str, Counts)> {
     let counted = expected.iter().map(|&f| (f, counts.get(f).copied().unwrap_or_default()));

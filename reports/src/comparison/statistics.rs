@@ -53,7 +53,7 @@ impl Repeats {
     /// Whether that many passed runs of another build show that the failure is gone.
     ///
     /// This is Fisher's exact test. If both builds are equal, each placing of the failures among all runs is equally likely. The chance
-    /// that none of them falls on the other build must be at most [`CHANCE_MAX`].
+    /// that none of them falls on the other build must be at most `CHANCE_MAX`.
     pub fn is_gone_after(self, passes: u64) -> bool {
         let (runs, passes) = (self.runs as f64, passes as f64);
         let chances = (0..self.failed.min(RUNS_MAX))

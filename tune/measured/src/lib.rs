@@ -110,7 +110,7 @@ pub struct Measurements {
     pub syncs_per_hour: Option<f64>,
     /// The highest share of lost pings.
     pub loss: Option<f64>,
-    /// One for each of [`OPEN_FACTORS`].
+    /// One for each of `OPEN_FACTORS`.
     pub models: [Model; 2],
 }
 

@@ -57,7 +57,7 @@ pub struct Load {
     pub concurrency: usize,
     /// Operations per second. If set, the loop is open.
     pub rate: Option<f64>,
-    /// After this time without a reply, the outcome of an operation is unknown. `None`: see [`OperationTimeout`].
+    /// After this time without a reply, the outcome of an operation is unknown. `None`: see `OperationTimeout`.
     pub operation_timeout: Option<Duration>,
     /// Decides which operations are sent, and when.
     pub seed: u64,
