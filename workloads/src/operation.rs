@@ -163,7 +163,7 @@ impl Access {
     /// If the stored value is not the one that it needs.
     ///
     /// # Panics
-    /// If it is not [simple](Access::is_simple).
+    /// If it is not simple.
     pub fn apply(self, stored: &mut Value) -> Result<Value, Unexpected> {
         let mut list = stored.as_array().cloned().unwrap_or_default();
         Ok(match self {
