@@ -108,7 +108,8 @@ fn failed_runs_keep_all_files_and_are_in_every_summary() {
     let next = night(&campaign, "--night next", 1);
     let before = &next["night"]["before"];
     assert_eq!(before["night"], results["night"]["night"], "{next}");
-    assert!(before["causes"].as_array().is_some_and(|causes| !causes.is_empty()), "{before}");
+    let is_known = |failure: &Value| failure["status"] == "seen";
+    assert!(next["failures"].as_array().expect("failures").iter().any(is_known), "{next}");
     let summary =
         fs::read_to_string(campaign.join("runs").join("night/nights/next/summary.md")).expect("a summary");
     assert!(summary.contains("| known |") || summary.contains("may still be there"), "{summary}");
