@@ -57,6 +57,7 @@ pub fn clean(store: &Path) -> io::Result<Cleaned> {
         std::thread::sleep(Duration::from_millis(5));
     }
     crate::short_path::remove_orphans();
+    crate::fixed_path::remove_orphans();
     for run in unfinished_runs(store) {
         if close_ledger(&run.join("faults.jsonl"))? {
             cleaned.ledgers.push(run);

@@ -18,6 +18,11 @@ impl RunClock {
         RunClock { start_ns: monotonic_ns() }
     }
 
+    /// The clock of a run that has started at this time of the machine's monotonic clock.
+    pub fn started_at(start_ns: u64) -> RunClock {
+        RunClock { start_ns }
+    }
+
     /// Nanoseconds since the start of the run.
     pub fn now(&self) -> u64 {
         monotonic_ns().saturating_sub(self.start_ns)

@@ -101,8 +101,9 @@ pub fn kept(node: &Path) -> Option<PathBuf> {
 pub(crate) fn keep(dump: &Path, node: &Path) -> io::Result<()> {
     // Under disk faults, the data is another file system, which does not say where a file has holes. The folder behind it does.
     let behind = unmounted_data(node).join(dump.file_name().unwrap_or_default());
-    // An emulated machine has no place outside. Its host moves the dump on, when it has the folder of the node.
-    copy_out(&behind, node).or_else(|_| copy_sparse(&File::open(&behind)?, &File::create(node.join(CORE))?))
+    // An emulated machine has no place outside, and a note needs its real path. Then the run moves the dump on at its end.
+    let outside = (!crate::fixed_path::has(node)).then(|| copy_out(&behind, node).ok()).flatten();
+    outside.map_or_else(|| copy_sparse(&File::open(&behind)?, &File::create(node.join(CORE))?), Ok)
 }
 
 /// Copies a dump out of the store, and writes the note for the node that has this folder. The caller deletes `dump`.

@@ -124,9 +124,9 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// Creates an empty ledger at `path`.
+    /// Creates the ledger at `path`, or continues it.
     pub fn create(path: &Path) -> io::Result<Ledger> {
-        Ok(Ledger { file: File::create(path)? })
+        Ok(Ledger { file: File::options().append(true).create(true).open(path)? })
     }
 
     /// Writes a line. When this returns, the line survives the end of this process.

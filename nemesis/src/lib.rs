@@ -14,6 +14,7 @@
 //! | [`process`], [`quota`], [`machine`] | the processes of a node, their processor time, and what else may end them |
 //! | [`hosts`], [`disk`], [`clocks`] | a network, a file system and clocks that can be wrong |
 //! | `family`, `logs`, `short_path` | which processes belong to a node; what its logs say about a crash; a short name for its folder |
+//! | [`fixed_path`] | one path for the folders of a cluster and of its forks |
 //! | `counters` | when a collector of line coverage may save the counters of a node |
 //! | [`admin`] | what faults ask the system under test |
 //! | `topology`, `node_spec`, `controller`, [`error`] | what all of them name: nodes, links, programs, the controller, errors |
@@ -34,6 +35,7 @@ pub mod duration;
 pub mod error;
 mod family;
 pub mod fault;
+pub mod fixed_path;
 pub mod hosts;
 pub mod injector;
 pub mod ledger;

@@ -8,6 +8,17 @@ pub const DATA: &str = "data";
 /// Our disk is mounted on the data folder. This folder is beside it, and has the backing folder, copies and removed files.
 pub(crate) const DISK: &str = "disk";
 
+/// The copy of what a node has written into log files of its own.
+pub(crate) const FILES: &str = "files.log";
+/// The logs in the folder of a node.
+pub(crate) const LOGS: [&str; 3] = ["stderr.log", "stdout.log", FILES];
+/// The trace that a node may write into its folder.
+pub const TRACE: &str = "trace.jsonl";
+/// The file in the folder of a node without a trace to which an observer writes its events, in the form of a trace.
+pub const OBSERVED: &str = "observed.jsonl";
+/// What the names of the files with a node's assertions begin with, in its folder.
+pub const ASSERTIONS: &str = "assertions-";
+
 /// The last line of a set-up script.
 pub(crate) const END_OF_SETUP: &str = r#"exec "$0" "$@""#;
 

@@ -26,7 +26,7 @@ use crate::family::{Ancestry, Family, MARK_VARIABLE};
 use crate::hosts::{RemoteShell, names, remote};
 use crate::logs::last_words::{self, LastWords};
 use crate::node_spec::END_OF_SETUP;
-pub use crate::node_spec::{DATA, NodeSpec};
+pub use crate::node_spec::{ASSERTIONS, DATA, NodeSpec, TRACE};
 use crate::quota::{Quota, QuotaCounts};
 
 /// How long processes may take to end after SIGKILL. One that waits for a disk ends only when the disk answers.
@@ -38,8 +38,6 @@ const EXIT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Programs with the SDK of Antithesis write their assertions to the file that this variable names.
 const ASSERTIONS_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
-/// What the names of such files begin with, in the folder of a node.
-pub const ASSERTIONS: &str = "assertions-";
 
 /// A running node process.
 ///
@@ -294,6 +292,10 @@ impl Process {
         has_ended(self.main_id())
             || self.is_daemon && thread_states(self.main_id()).is_empty()
             || self.family.members().into_iter().any(has_ended)
+    }
+
+    pub(crate) fn wants_cpu(&self) -> bool {
+        self.family.members().into_iter().any(|process| thread_states(process).contains(&'R'))
     }
 
     /// Calls `act`. Returns `None` if the call fails and the process is ending. Another fault or a bug can end a process at any time.

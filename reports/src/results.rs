@@ -5,6 +5,7 @@
 
 mod checks;
 pub mod figures;
+pub mod images;
 pub(crate) mod signatures;
 pub mod violations;
 
@@ -249,6 +250,17 @@ impl Results {
     pub(crate) fn is_overloaded(&self) -> bool {
         let is_starved = self.figure(|figures| figures.overloaded);
         is_starved.unwrap_or_else(|| self.lateness.is_some_and(Lateness::is_overload))
+    }
+
+    /// Whether crash images have held up the disks, so that its times are not those of the system either.
+    pub(crate) fn has_images(&self) -> bool {
+        self.figures().any(|figures| figures.images.is_some() || figures.image.is_some())
+    }
+
+    /// The operations on files that its nodes have made, if the run has watched them.
+    pub(crate) fn crash_points(&self) -> Option<&Vec<figures::CrashPoint>> {
+        let of_images = self.figure(|figures| Some(&figures.images.as_ref()?.points));
+        of_images.or_else(|| self.figure(|figures| figures.crash_points.as_ref()))
     }
 
     /// The seconds of the time limit in which clients sent operations. A run can end early: at a violation, or after its last situation.

@@ -14,9 +14,9 @@ use rafture_reports::store::replace;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::build::checksum;
 use crate::error::Error;
 use crate::workers::NO_PANIC;
+use rafture_runner::build::checksum;
 
 /// The checksum of this program. A version or a commit would miss a patch that someone tries out.
 // Unlike the path of the program, this link is still right after a rebuild.

@@ -164,7 +164,7 @@ pub fn child(subcommand: &'static str, arguments: Vec<String>, log: PathBuf) -> 
             "the program rafture was replaced or removed while it ran (hint: start it again)".into(),
         ));
     }
-    Ok(RunProcess { rafture, subcommand, arguments, log, is_disposable: false, quiet: None })
+    Ok(RunProcess { rafture, subcommand, arguments, log, is_disposable: false, is_drawn: false, quiet: None })
 }
 
 fn progress(line: String, count: usize, total: Option<usize>, elapsed: Duration) -> String {

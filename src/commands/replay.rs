@@ -1,5 +1,5 @@
 //! `rafture replay`: an exact run once more, completely or until a moment. From there a person can look around, or the run goes on in
-//! other ways.
+//! other ways. Or the crash image of a failure once more.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
@@ -13,14 +13,16 @@ use rafture_reports::RunFolder;
 use rafture_reports::results::Results;
 use serde_json::json;
 
+use super::run::print_results;
 use crate::duration::Span;
 use crate::error::{Error, require};
 use crate::interrupt;
 use crate::run::exact::{self, Recorded};
 use crate::run::history::read_history;
-use crate::run::{Arguments, RunPlan};
+use crate::run::images::replay::Stored;
+use crate::run::{Arguments, Finished, RunPlan, process};
 
-/// Replay a run that `--exact` has recorded in a deterministic VM
+/// Start a failed crash image again, or replay a run that `--exact` has recorded in a deterministic VM
 #[derive(Debug, Args)]
 pub(crate) struct ReplayArguments {
     /// Folder of the run, a link to it, or a file that `--pack` wrote
@@ -32,9 +34,12 @@ pub(crate) struct ReplayArguments {
     /// Stop all processes there, and open a shell in the VM
     #[arg(long, requires = "until", conflicts_with = "fork")]
     shell: bool,
-    /// Go on from there this many times, each time with other priorities of the threads
-    #[arg(long, requires = "until", value_name = "COUNT")]
+    /// Go on from there this many times, each time with other priorities of the threads; or start a crash image this many times
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     fork: Option<u64>,
+    /// Write the crash image into this file, which `rafture replay FILE` starts on another machine
+    #[arg(long, value_name = "FILE.tar.gz", conflicts_with_all = ["until", "fork", "json"])]
+    pack: Option<PathBuf>,
     /// Print one JSON object on one line
     #[arg(long)]
     json: bool,
@@ -65,6 +70,17 @@ pub(crate) fn replay(arguments: &ReplayArguments) -> Result<Verdict, Error> {
         true => RunFolder::open(exact::unpack(&arguments.run, unpacked.path())?)?,
         false => RunFolder::open(&arguments.run)?,
     };
+    if let Some(image) = Stored::of(&folder)?.first() {
+        return start_image(arguments, image);
+    }
+    require(
+        arguments.pack.is_none(),
+        "the run has no failed crash image to pack (hint: `rafture run --exact --pack` packs an exact run)",
+    )?;
+    require(
+        arguments.fork.is_none() || arguments.until.is_some(),
+        "`--fork` needs the time from which the run goes on (hint: --until 12.3s)",
+    )?;
     let recorded = Recorded::open(folder.path())?;
     let Some(until) = arguments.until else {
         return compare(arguments, &folder, &recorded);
@@ -106,6 +122,41 @@ pub(crate) fn replay(arguments: &ReplayArguments) -> Result<Verdict, Error> {
             Ok(Verdict::Valid)
         }
     }
+}
+
+/// Makes new forks of a crash image. They are runs in the store of the run that has taken it, if that is here.
+fn start_image(arguments: &ReplayArguments, image: &Stored) -> Result<Verdict, Error> {
+    require(
+        arguments.until.is_none(),
+        "`--until` is for exact runs, and a crash image has one instant (hint: leave it out)",
+    )?;
+    if let Some(file) = &arguments.pack {
+        return image.pack(file).map(|()| Verdict::Valid);
+    }
+    process::prepare_run(image.plan.arguments.local_network()?);
+    let stop = interrupt::watch("the nodes are stopped, then the fork is checked and reported")?;
+    let own = &image.plan.arguments.store;
+    let is_there = own
+        .canonicalize()
+        .is_ok_and(|own| arguments.run.canonicalize().is_ok_and(|run| run.starts_with(own)));
+    let store = if is_there { own.clone() } else { Arguments::default().store };
+    let start = || image.start(&store, &std::env::current_exe()?, &stop);
+    let Some(count) = arguments.fork else {
+        let Finished { results, folder } = start()?;
+        return Ok(print_results(folder.path(), results, arguments.json));
+    };
+    let mut verdicts = Vec::new();
+    for number in (1..=count).take_while(|_| !*stop.borrow()) {
+        let Results { verdict, reasons, .. } = start()?.results;
+        tracing::info!("fork {number}: {verdict} {}", reasons.first().map_or("", String::as_str));
+        verdicts.push(verdict);
+    }
+    let failed = verdicts.iter().filter(|&&verdict| verdict == Verdict::Invalid).count();
+    match arguments.json {
+        true => println!("{}", json!({ "forks": verdicts.len(), "failed": failed })),
+        false => println!("the image fails in {failed} of {} forks", verdicts.len()),
+    }
+    Ok(Verdict::worst(verdicts))
 }
 
 fn print_futures(arguments: &ReplayArguments, seconds: f64, verdicts: &[Verdict]) {

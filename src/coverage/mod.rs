@@ -202,7 +202,7 @@ pub(crate) fn take(run: &RunFolder) -> Option<(RunCounts, Circumstances)> {
     let counts = RunCounts::take(run.path())?;
     let (plan, faults) = (RunPlan::read(run).ok()?, run.faults().ok()?);
     // A command that the cluster has declined has run code too.
-    let faults = || features::effective(&faults, Verdict::Invalid);
+    let faults = || features::injected(&faults, Verdict::Invalid);
     let settings = features::of_run(&plan.arguments, std::iter::empty()).words().into_iter().collect();
     Some((counts, Circumstances { faults: faults().flat_map(features::of_fault).collect(), settings }))
 }

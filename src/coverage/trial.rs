@@ -62,6 +62,7 @@ pub(super) fn make(run: &[Flag], setup: &Setup) -> Result<Trial, Error> {
             .concat(),
         log: folder.path().join("trial.log"),
         is_disposable: true,
+        is_drawn: false,
         quiet: None,
     };
     let results = process.run()?.0.map_err(|_| Error::MissingRequirement(process.last_message()))?;

@@ -29,7 +29,7 @@ pub struct HistoryWriter {
 }
 
 impl HistoryWriter {
-    /// Starts the thread, which writes what `recorder` records. `halt` becomes true when one of `checks` finds a violation, or when the file
+    /// Starts the thread, which appends what `recorder` records. `halt` becomes true when one of `checks` finds a violation, or when the file
     /// cannot be written.
     ///
     /// # Errors
@@ -40,7 +40,7 @@ impl HistoryWriter {
         checks: OnlineChecks,
         halt: watch::Sender<bool>,
     ) -> io::Result<HistoryWriter> {
-        let file = File::create(path)?;
+        let file = File::options().append(true).create(true).open(path)?;
         let (running, ended) = channel();
         let write = move || {
             let written = write(file, &recorder, checks, &halt, &ended);

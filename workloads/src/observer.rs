@@ -129,7 +129,7 @@ impl Observer {
         };
         let Some(askers) = askers else { return Ok(None) };
         let state = Mutex::new(State {
-            file: Ok(BufWriter::new(File::create(folder.join(SAMPLES))?)),
+            file: Ok(BufWriter::new(File::options().append(true).create(true).open(folder.join(SAMPLES))?)),
             monitor: Monitor::new(system.profile().promises.clone(), size),
             latest: vec![None; size],
             highest: None,

@@ -16,8 +16,8 @@ use serde_json::Value;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
-use crate::footprint::Footprint;
-use crate::load::Gaps;
+use crate::footprint::{Footprint, Kind};
+use crate::load::{Gaps, Position};
 use crate::operation::{Completion, DECLINED, Operation};
 use crate::service::{Account, Streak};
 use crate::systems::described::groups::Groups;
@@ -97,6 +97,25 @@ impl Recorder {
     #[must_use]
     pub fn with_groups(self, groups: Option<Groups>) -> Recorder {
         Recorder { groups, ..self }
+    }
+
+    /// The same for a history that has begun earlier.
+    #[must_use]
+    pub fn continuing(self, Position { events, process }: Position) -> Recorder {
+        let mut inner = self.lock();
+        (inner.events, inner.next_process) = (events, process);
+        drop(inner);
+        self
+    }
+
+    /// The proof of service demands these kinds of operations, although this recorder has not seen them succeed.
+    pub(crate) fn expect_service(&self, kinds: impl Iterator<Item = Kind>) {
+        self.lock().service.add_kinds(self.workload(), kinds);
+    }
+
+    /// The first number that no process has had.
+    pub(crate) fn next_process(&self) -> u64 {
+        self.lock().next_process
     }
 
     /// Asks an open loop to begin this many operations now, beyond its rate. A closed loop is always busy, and ignores it.

@@ -161,6 +161,13 @@ impl Account {
         }
     }
 
+    /// These kinds have got service before the account began.
+    pub(crate) fn add_kinds(&mut self, workload: &str, kinds: impl Iterator<Item = Kind>) {
+        for kind in kinds {
+            self.workloads.entry(workload.into()).or_default().served_ns.entry(kind).or_insert(0);
+        }
+    }
+
     /// The kinds that have ever got service.
     pub(crate) fn kinds(&self, workload: &str) -> Vec<Kind> {
         self.workloads.get(workload).iter().flat_map(|own| own.served_ns.keys().cloned()).collect()

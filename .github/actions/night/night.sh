@@ -48,6 +48,8 @@ for folder in runs/*/nights/"$night"; do
     rm -rf "${kept%/*}"
     mkdir -p "$kept"
     cp "$folder/night.json" "$folder/summary.json" "$kept"
+    counts=${folder%/nights/*}/crash-images.counts
+    [ ! -f "$counts" ] || cp "$counts" "$memory/${counts#runs/}"
     cat "$folder/summary.md" >>"${GITHUB_STEP_SUMMARY:-/dev/null}"
 done
 # rafture gives its runs to the user of the job. But package managers and compilers have run as root too, with that user's folders.

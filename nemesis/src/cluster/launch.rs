@@ -67,6 +67,24 @@ impl Launch {
 }
 
 impl Cluster {
+    /// The nodes whose servers go into the background.
+    pub fn daemons(&self) -> Vec<usize> {
+        (0..self.len()).filter(|&node| self.nodes[node].launch.is_daemon).collect()
+    }
+
+    /// Continues another cluster, whose files this one has: each start is a restart. The numbers of its processes come after `lives`,
+    /// `daemons` are from [`Cluster::daemons`], and `point` says how a node has ended at a crash point.
+    pub fn continue_from(&mut self, lives: u64, daemons: &[usize], point: Option<(usize, String)>) {
+        for (number, node) in self.nodes.iter_mut().enumerate() {
+            let launch = &mut node.launch;
+            let has_replaced = |count: &usize| launch.spec.folder.join(format!("{REPLACED}{count}")).exists();
+            launch.replaced = (1..).take_while(has_replaced).count();
+            (launch.is_daemon, node.was_started) = (daemons.contains(&number), true);
+        }
+        self.starts.continue_after(lives);
+        point.into_iter().for_each(|(node, moment)| self.ends.last_points[node] = Some(moment));
+    }
+
     /// How a node is started. A change takes effect at its next start.
     pub fn spec(&mut self, node: usize) -> &mut NodeSpec {
         &mut self.nodes[node].launch.spec

@@ -231,6 +231,11 @@ impl Cluster {
         self.nodes[node].process.as_mut().is_some_and(Process::listens)
     }
 
+    /// Whether a thread of a node runs or waits for a CPU at this moment. The time of such a wait is counted only at its end.
+    pub fn wants_cpu(&self, node: usize) -> bool {
+        self.process(node).is_some_and(Process::wants_cpu)
+    }
+
     /// Whether a node still takes the steps before its program.
     pub fn is_in_setup(&self, node: usize) -> bool {
         self.process(node).is_some_and(Process::is_in_setup)

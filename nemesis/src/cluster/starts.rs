@@ -76,6 +76,11 @@ impl Starts {
         *life = (life.0 + u64::from(disk.is_some()), disk);
     }
 
+    /// The numbers of all processes come after this one.
+    pub(super) fn continue_after(&self, life: u64) {
+        self.state().lives.fill((life, None));
+    }
+
     /// The system says that a start can take this long.
     pub fn allow(&self, time: Duration) {
         self.state().limit = time.max(START_MAX);

@@ -135,6 +135,10 @@ impl Catalog {
         self.points.iter().map(listed).collect()
     }
 
+    pub(super) fn seen(&self, point: &Point) -> u64 {
+        self.points.get(point).map_or(0, |counts| counts.seen)
+    }
+
     pub(super) fn has_rare(&self, point: &Point) -> bool {
         self.points.get(point).is_some_and(|counts| self.is_rare(counts))
     }

@@ -18,6 +18,7 @@ use rand_chacha::ChaCha8Rng;
 use super::catalog::{Attempt, Catalog, Operation, Point, Verb, Wait};
 use super::effects::Reply;
 use super::files::Files;
+use super::images::Side;
 use super::undo::Loss;
 use super::{locked, pick};
 use crate::counters::{self, Counters};
@@ -165,8 +166,15 @@ impl CrashPoints {
 
 impl Files {
     /// Carries out a call with `act`, unless a fault ends the node before it. A fault may also let it hang first, or end the node after it.
+    /// It may get a crash image on each side.
     pub(super) fn watched<T>(&self, call: Call<'_>, act: impl FnOnce() -> Reply<T>) -> Reply<T> {
-        let may_hang = matches!(call.verb, Verb::Sync | Verb::SyncFolder) && self.hangs.is_armed();
+        let is_sync = matches!(call.verb, Verb::Sync | Verb::SyncFolder);
+        let act = || {
+            // The kernel writes pages whose mapping has ended. An image that began before them would find them nowhere.
+            let _change = self.begin(if is_sync { &self.syncs } else { &self.changes }, call.thread == 0);
+            act()
+        };
+        let may_hang = is_sync && self.hangs.is_armed();
         let catalog = self.points.catalog.get();
         let is_watched = (catalog.is_some() || may_hang) && is_of_program(call.thread);
         let Some(path) = is_watched
@@ -179,6 +187,19 @@ impl Files {
         let to = call.to.and_then(|to| self.path_of(to));
         let named =
             catalog.map(|catalog| (catalog, self.points.note(catalog, call.verb, &path, to.as_deref())));
+        let mut shot = self.camera.get().zip(named.as_ref()).and_then(|((camera, node), (_, point))| {
+            let name = |path: &Path| Some(path.display().to_string()).filter(|name| !name.is_empty());
+            let file = name(&path).unwrap_or_else(|| ".".into());
+            camera.note(
+                *node,
+                point,
+                Operation { file, verb: call.verb, to: to.as_deref().and_then(name) }.to_string(),
+            )
+        });
+        let act = || {
+            shot.iter_mut().for_each(|shot| shot.take(Side::Before));
+            act().inspect(|_| shot.iter_mut().for_each(|shot| shot.take(Side::After)))
+        };
         let named = named.filter(|_| {
             let effects = locked(&self.faults.effects);
             [&path].into_iter().chain(&to).any(|path| pick::matches(&effects.pattern, path))

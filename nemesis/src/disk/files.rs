@@ -10,27 +10,27 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::{DirEntryExt, FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use fuser::{Errno, FileAttr, FileType, INodeNo, OpenFlags};
 use nix::fcntl::{AtFlags, FallocateFlags, OFlag, fallocate, openat};
 use nix::sys::stat::Mode;
 use nix::unistd::{Gid, Uid, fchownat};
-use rand::{RngExt, SeedableRng};
-use rand_chacha::ChaCha8Rng;
 
 use super::condition::DiskCondition;
 use super::crash_points::CrashPoints;
 use super::effects::{Faults, Reply, WriteOutcome};
+use super::freeze::Change;
 use super::hangs::Hangs;
+use super::images::camera::Camera;
 use super::inode::Inode;
-use super::names::{Entry, Names};
+use super::names::Names;
 use super::overlay::Cause;
 use super::pick::{self, Bit};
-use super::undo::{self, BeyondExt4, Loss, LostData, Promise, Resize};
-use super::{contents, locked};
+use super::undo::{self, Resize};
+use super::{folders, locked};
 
 /// How long the kernel may cache names and attributes. Nothing changes them behind its back, except for faults, which drop them.
 pub(super) const CACHE_TIME: Duration = Duration::from_secs(24 * 3600);
@@ -41,10 +41,18 @@ pub(super) struct Files {
     pub(super) backing: PathBuf,
     root_number: u64,
     table: Mutex<Table>,
-    names: Mutex<Names>,
+    pub(super) names: Mutex<Names>,
     pub(super) faults: Faults,
     pub(super) points: CrashPoints,
     pub(super) hangs: Hangs,
+    /// Takes crash images, if the run has them. The number is that of this disk.
+    pub(super) camera: OnceLock<(Arc<Camera>, usize)>,
+    /// How often the data or the names were changed, how often synced, and how often a program has read from its files.
+    pub(super) changes: AtomicU64,
+    pub(super) syncs: AtomicU64,
+    pub(super) reads: AtomicU64,
+    /// Whether a program has set an extended attribute.
+    pub(super) has_attributes: AtomicBool,
     /// Calls hold it for reading. It is held for writing while data is lost or replaced.
     gate: RwLock<()>,
 }
@@ -60,15 +68,6 @@ pub(super) struct Table {
 
 /// The user and the group of a caller.
 pub(super) type Owner = (Uid, Gid);
-
-/// What the kernel must drop from its caches.
-#[derive(Debug)]
-pub(super) struct Stale {
-    pub(super) inodes: Vec<u64>,
-    pub(super) names: Vec<Entry>,
-    /// The files of the program that have lost data.
-    pub(super) paths: Vec<PathBuf>,
-}
 
 pub(super) fn system(error: nix::errno::Errno) -> Errno {
     Errno::from_i32(error as i32)
@@ -97,6 +96,11 @@ impl Files {
             faults: Faults::new(probe_file),
             points: CrashPoints::default(),
             hangs: Hangs::default(),
+            camera: OnceLock::new(),
+            changes: 0.into(),
+            syncs: 0.into(),
+            reads: 0.into(),
+            has_attributes: false.into(),
             gate: RwLock::new(()),
         })
     }
@@ -146,79 +150,6 @@ impl Files {
         locked(&self.table).inodes.values().map(|(inode, _)| Arc::clone(inode)).collect()
     }
 
-    /// Loses unsynced data.
-    pub(super) fn lose(&self, loss: Loss, promise: Promise) -> io::Result<(LostData, BeyondExt4, Stale)> {
-        let mut stale = Stale { inodes: self.forget_dropped()?, names: Vec::new(), paths: Vec::new() };
-        let mut beyond = BeyondExt4::default();
-        let _closed = self.close_gate();
-        let mut names = locked(&self.names);
-        if loss != Loss::Names {
-            names.keep_journaled();
-        }
-        let changes = names.len();
-        let mut tearing = None;
-        let mut durable = match (promise, loss) {
-            (Promise::Ext4, _) => names.committed(),
-            (Promise::Unordered, Loss::All) => 0,
-            (Promise::Unordered, _) => names.written_back(),
-        };
-        match loss {
-            Loss::All | Loss::Recent | Loss::Names => {}
-            Loss::Torn(seed) => {
-                let random = tearing.insert(ChaCha8Rng::seed_from_u64(seed));
-                durable = random.random_range(durable..=changes);
-            }
-            Loss::OneFile(_) => durable = changes,
-        }
-        let committed = names.durable_until(durable);
-        let is_program = |inode: &Arc<Inode>| inode.id != self.faults.probe_file;
-        let mut inodes = self.inodes();
-        inodes.retain(|inode| {
-            let mut unsynced = locked(&inode.unsynced);
-            *unsynced =
-                unsynced.take().and_then(|undo| undo.of_loss((loss, promise), committed, &mut beyond));
-            unsynced.as_ref().is_some_and(|undo| inode.file().is_ok_and(|file| !undo.is_idle(file)))
-        });
-        // The same seed must choose the same files.
-        inodes.sort_by_key(|inode| inode.id);
-        if let Loss::OneFile(seed) = loss {
-            // The file for probes loses its data in any case, as a proof.
-            let files = inodes.iter().filter(|inode| is_program(inode)).count();
-            let chosen = ChaCha8Rng::seed_from_u64(seed).random_range(0..files.max(1));
-            let chosen = inodes.iter().filter(|inode| is_program(inode)).nth(chosen).map(|inode| inode.id);
-            for inode in inodes.extract_if(.., |inode| is_program(inode) && Some(inode.id) != chosen) {
-                *locked(&inode.unsynced) = None;
-            }
-        }
-        beyond.synced_names = names.journaled() > durable;
-        beyond.committed_names = names.committed() > durable.max(names.journaled());
-        let mut lost = LostData { names: changes - durable, ..LostData::default() };
-        for inode in inodes {
-            let Some(undo) = locked(&inode.unsynced).take() else {
-                continue;
-            };
-            let of_file = match &mut tearing {
-                Some(random) if promise == Promise::Ext4 && is_program(&inode) => {
-                    undo.tear_as_ext4(inode.file()?, random)?
-                }
-                Some(random) => {
-                    beyond.torn_appends |= is_program(&inode) && undo.changes_metadata(inode.file()?);
-                    undo.tear(inode.file()?, random)?
-                }
-                None => undo.lose(inode.file()?)?,
-            };
-            if is_program(&inode) {
-                lost = lost.and(of_file);
-                stale.paths.extend(self.path_of((INodeNo(inode.id), None)));
-            }
-            stale.inodes.push(inode.id);
-        }
-        stale.names = names.undo(durable)?;
-        stale.inodes.extend(stale.names.iter().map(|(folder, _)| folder.id));
-        self.faults.is_off.store(false, Ordering::Relaxed);
-        Ok((lost, beyond, stale))
-    }
-
     /// Takes the data of failed syncs out of all files. Returns the numbers of those that had any.
     pub(super) fn forget_dropped(&self) -> io::Result<Vec<u64>> {
         let _closed = self.close_gate();
@@ -229,20 +160,21 @@ impl Files {
     /// Copies the whole folder to `to`. Writes wait meanwhile.
     pub(super) fn copy(&self, to: &Path) -> io::Result<()> {
         let _closed = self.close_gate();
-        contents::copy(&self.backing, to)
+        folders::copy(&self.backing, to)
     }
 
     /// Moves everything in the folder to `aside`, and everything in `with` to the folder. All data counts as synced. Returns the names in the
     /// root that have changed.
     pub(super) fn replace(&self, with: &Path, aside: &Path) -> io::Result<Vec<OsString>> {
+        let _change = self.begin_change();
         let _closed = self.close_gate();
         locked(&self.names).synced_all();
         for inode in self.inodes() {
             *locked(&inode.unsynced) = None;
             inode.rewritten(0, u64::MAX);
         }
-        let mut names = contents::move_all(&self.backing, aside)?;
-        names.extend(contents::move_all(with, &self.backing)?);
+        let mut names = folders::move_all(&self.backing, aside)?;
+        names.extend(folders::move_all(with, &self.backing)?);
         Ok(names)
     }
 
@@ -250,7 +182,19 @@ impl Files {
         locked(&self.table)
     }
 
-    fn close_gate(&self) -> RwLockWriteGuard<'_, ()> {
+    /// Must be held while the data or the names change, so that a crash image is of one instant.
+    pub(super) fn begin_change(&self) -> Option<Change<'_>> {
+        self.begin(&self.changes, false)
+    }
+
+    /// The same for a change that `counter` counts. See [`super::freeze::Freeze::begin_change`] for `is_urgent`.
+    pub(super) fn begin(&self, counter: &AtomicU64, is_urgent: bool) -> Option<Change<'_>> {
+        let change = self.camera.get().map(|(camera, _)| camera.freeze.begin_change(is_urgent));
+        counter.fetch_add(1, Ordering::Relaxed);
+        change
+    }
+
+    pub(super) fn close_gate(&self) -> RwLockWriteGuard<'_, ()> {
         self.gate.write().expect("no thread panics while it holds the gate")
     }
 
@@ -262,7 +206,7 @@ impl Files {
         locked(&self.table).inodes.get(&number.0).map(|(inode, _)| Arc::clone(inode)).ok_or(Errno::ESTALE)
     }
 
-    /// The inode at a path relative to the root, whether or not the kernel knows it.
+    /// The inode at a path that is absolute or relative to the root, whether or not the kernel knows it.
     fn inode_at(&self, path: &Path) -> io::Result<Arc<Inode>> {
         let root = Arc::clone(&locked(&self.table).inodes[&INodeNo::ROOT.0].0);
         let at = open_path(&root, path)?;
@@ -270,6 +214,11 @@ impl Files {
         let mut table = locked(&self.table);
         let (inode, _) = table.inodes.entry(number).or_insert_with(|| (Arc::new(Inode::new(number, at)), 0));
         Ok(Arc::clone(inode))
+    }
+
+    /// The inode of a file in the backing folder, or among the removed files.
+    pub(super) fn inode_of(&self, path: &Path, about: &Metadata) -> io::Result<Arc<Inode>> {
+        self.inode(INodeNo(about.ino())).or_else(|_| self.inode_at(path))
     }
 
     /// Looks a name up for the kernel.
@@ -344,6 +293,7 @@ impl Files {
     /// Syncs all files and names. Errors are injected only if it `may_fail`.
     pub(super) fn sync_all(&self, may_fail: bool) -> Reply<()> {
         // The unsynced data in the file for probes is the proof of a power loss.
+        let _change = self.begin(&self.syncs, false);
         let mut inodes = self.inodes();
         inodes.retain(|inode| inode.id != self.faults.probe_file);
         if may_fail || self.faults.is_off.load(Ordering::Relaxed) {

@@ -7,6 +7,7 @@ use std::os::fd::AsFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::SystemTime;
 
 use fuser::{
@@ -74,6 +75,7 @@ impl Server {
     }
 
     fn write_attribute(&self, number: INodeNo, name: &OsStr, value: Option<(&[u8], i32)>, reply: ReplyEmpty) {
+        self.0.has_attributes.store(true, Ordering::Relaxed);
         let written =
             self.0.inode(number).and_then(|inode| attributes::write(&inode, name, value).map_err(system));
         send!(reply, written, () => reply.ok());
@@ -321,6 +323,7 @@ impl Filesystem for Server {
             self.0.faults.before_read(number.0, offset..offset + u64::from(size), flags)?;
             let _pass = self.0.pass();
             let (bytes, is_wrong) = self.0.inode(number)?.read(offset, size as usize)?;
+            self.0.reads.fetch_add((number.0 != self.0.faults.probe_file).into(), Ordering::Relaxed);
             if is_wrong {
                 locked(&self.0.faults.effects).counts.corrupted += 1;
             }

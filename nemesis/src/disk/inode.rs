@@ -9,6 +9,7 @@ use std::sync::{Mutex, OnceLock};
 
 use nix::errno::Errno;
 
+use super::content::{Content, LatestCopy};
 use super::dropped::Dropped;
 use super::locked;
 use super::overlay::Overlay;
@@ -25,6 +26,8 @@ pub(super) struct Inode {
     /// How to undo all changes since the last sync; `None` if there are none.
     pub(super) unsynced: Mutex<Option<Undo>>,
     pub(super) dropped: Mutex<Dropped>,
+    /// For crash images.
+    copy: Mutex<LatestCopy>,
     overlay: Mutex<Overlay>,
     /// Whether the overlay has any bytes. If not, reads need no lock.
     has_overlay: AtomicBool,
@@ -41,6 +44,7 @@ impl Inode {
             content: OnceLock::new(),
             unsynced: Mutex::default(),
             dropped: Mutex::default(),
+            copy: Mutex::default(),
             overlay: Mutex::default(),
             has_overlay: AtomicBool::new(false),
             has_failed_write: AtomicBool::new(false),
@@ -111,6 +115,17 @@ impl Inode {
     pub(super) fn rewritten(&self, offset: u64, length: u64) {
         self.clear_overlay(offset, length);
         locked(&self.dropped).rewritten(offset, length);
+        locked(&self.copy).note_change(offset, length);
+    }
+
+    /// Its data, which must not change meanwhile.
+    pub(super) fn copy(&self) -> io::Result<Content> {
+        locked(&self.copy).update(self.file()?)
+    }
+
+    /// Any part of it may have other data now.
+    pub(super) fn forget_copy(&self) {
+        *locked(&self.copy) = LatestCopy::default();
     }
 
     /// A sync has failed, so the kernel drops the changes.
@@ -130,6 +145,7 @@ impl Inode {
         {
             undo.lose(self.file()?)?;
         }
+        self.forget_copy();
         dropped.apply(self.file()?).map(|()| true)
     }
 

@@ -10,27 +10,32 @@
 //! | `crash_points`, `catalog`, `patterns` | name each operation, and end the node at one |
 //! | `hangs` | syncs that hang until their fault lets them go |
 //! | `files`, `inode`, `attributes` | carry the calls out in a backing folder |
-//! | `undo`, `names` | unsynced data and names, and how to lose them |
+//! | `undo`, `names`, `loss` | unsynced data and names, and what a power loss takes of them |
+//! | [`images`], `freeze`, `content` | what a crash would leave, while the nodes run on |
 //! | `dropped` | the data of syncs that failed |
 //! | `whole_syncs` | `sync` and `syncfs`, which the kernel does not pass on |
 //! | `overlay`, `pick` | wrong data for readers, and where it is |
 //! | `mount` | mounts the file system |
 //! | `proof`, `probe_call` | prove that a fault took effect |
-//! | `contents` | copies and moves a whole folder |
+//! | `folders` | copies and moves a whole folder |
 //!
 //! This file manages the disks of all nodes of a cluster.
 
 mod attributes;
 mod catalog;
 mod condition;
-mod contents;
+mod content;
 mod crash_points;
 mod dropped;
 mod effects;
 mod files;
+mod folders;
+mod freeze;
 mod fuse;
 mod hangs;
+pub mod images;
 mod inode;
+mod loss;
 mod mount;
 mod names;
 mod overlay;
@@ -45,6 +50,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 
@@ -54,16 +60,19 @@ use crate::node_spec::{DATA, DISK};
 use catalog::Catalog;
 use crash_points::CrashPoints;
 pub(crate) use hangs::{Hang, Hangs};
+use images::camera::Camera;
+use images::{Cut, Image, Obstacle, Power};
 pub(crate) use pick::matches;
 use proof::Replacement;
 pub(crate) use undo::Promise;
 use whole_syncs::WholeSyncs;
 
+pub use crate::fixed_path::enter_mount_namespace;
 pub use catalog::CrashPoint;
 pub use condition::{ALWAYS, DiskCondition, Full};
 pub(crate) use crash_points::Trap;
 pub use effects::DiskCounts;
-pub use mount::{Mount, enter_mount_namespace};
+pub use mount::Mount;
 pub use pick::Bit;
 pub use probe_call::{PROBE_SECTORS, ProbeCall};
 pub use proof::DiskProbe;
@@ -190,6 +199,39 @@ impl Disks {
         self.has_crash_points.then(|| locked(&self.catalog).list())
     }
 
+    /// From now on, operations of the nodes get crash images. The folders of all nodes must be in one folder.
+    pub fn begin_images(&self, power: Power, seed: u64) {
+        self.watch_operations();
+        let disks = Vec::from_iter(self.disks.iter().map(|disk| (&disk.probe.mount.files, &*disk.folder.0)));
+        let camera = Arc::new(Camera::new(&disks, Arc::clone(&self.catalog), (power, self.promise), seed));
+        for (node, (files, _)) in disks.into_iter().enumerate() {
+            files.camera.get_or_init(|| (Arc::clone(&camera), node));
+        }
+    }
+
+    /// Ends that. Returns the images, and all crash points that the nodes have reached.
+    pub fn end_images(&self) -> (Vec<Image>, Vec<CrashPoint>) {
+        (self.camera().map(Camera::finish).unwrap_or_default(), locked(&self.catalog).list())
+    }
+
+    /// The files of a cluster that has nothing to do, after [`Disks::begin_images`]. Its nodes may also write into the folder `allowed`.
+    ///
+    /// # Errors
+    /// If the nodes have state that no image can hold. Then the other images are incomplete too.
+    pub fn quiet_image(&self, allowed: &Path) -> Result<Cut, Obstacle> {
+        self.camera().expect("images have begun").quiet(allowed)
+    }
+
+    fn camera(&self) -> Option<&Camera> {
+        self.disks.first()?.probe.mount.files.camera.get().map(|(camera, _)| &**camera)
+    }
+
+    /// How often a node has read from its data folder so far, and how often it has changed or synced something there.
+    pub fn activity(&self, node: usize) -> (u64, u64) {
+        let files = &self.disks[node].probe.mount.files;
+        (files.reads.load(Relaxed), files.changes.load(Relaxed) + files.syncs.load(Relaxed))
+    }
+
     /// From now on, a node is killed at crash points.
     pub(crate) fn arm_crash_points(&mut self, node: usize, trap: Trap) {
         self.watch_operations();
@@ -302,10 +344,10 @@ impl Disks {
         let disk = &mut self.disks[node];
         disk.run("copy the data of", |mount, folder| {
             let (copy, new) = (folder.join(COPY), folder.join("new"));
-            contents::clear(&new)?;
+            folders::clear(&new)?;
             mount.copy(&new)?;
             fs::write(new.join(COPY_MARKER), [proof::MARKER])?;
-            contents::clear(&copy)?;
+            folders::clear(&copy)?;
             fs::rename(&new, &copy)
         })?;
         disk.copied = Some(Instant::now());
@@ -321,7 +363,7 @@ impl Disks {
             let missing = || io::Error::new(io::ErrorKind::NotFound, "there is no copy");
             let age_s = copied.ok_or_else(missing)?.elapsed().as_secs_f64();
             let copy = folder.join(COPY);
-            let entries = contents::count_entries(&copy)?;
+            let entries = folders::count_entries(&copy)?;
             replace(mount, folder, &copy)?;
             let description = format!("the folder is as it was {age_s:.2} s earlier");
             Ok(Replacement { marker: Some(COPY_MARKER), entries, description })
@@ -335,7 +377,7 @@ impl Disks {
         let disk = &mut self.disks[node];
         disk.run("empty the data folder in", |mount, folder| {
             let empty = folder.join("empty");
-            contents::recreate(&empty)?;
+            folders::recreate(&empty)?;
             replace(mount, folder, &empty)
         })?;
         let description = "the folder was emptied".into();
@@ -351,9 +393,9 @@ impl Disks {
         }
         disk.run("restore the data in", |mount, folder| {
             let discarded = folder.join("discarded");
-            contents::recreate(&discarded)?;
+            folders::recreate(&discarded)?;
             mount.replace(&folder.join(ORIGINAL), &discarded)?;
-            contents::clear(&discarded)
+            folders::clear(&discarded)
         })
     }
 
@@ -361,7 +403,7 @@ impl Disks {
     pub fn discard_original(&mut self, node: usize) -> Result<(), ClusterError> {
         let disk = &mut self.disks[node];
         disk.probe.replacement = None;
-        disk.run("remove the original data in", |_, folder| contents::clear(&folder.join(ORIGINAL)))
+        disk.run("remove the original data in", |_, folder| folders::clear(&folder.join(ORIGINAL)))
     }
 }
 
@@ -413,9 +455,9 @@ fn sync_all(folder: &Path) -> io::Result<()> {
 /// Replaces a node's data with that in `with`, and keeps its own.
 fn replace(mount: &Mount, folder: &Path, with: &Path) -> io::Result<()> {
     let original = folder.join(ORIGINAL);
-    contents::recreate(&original)?;
+    folders::recreate(&original)?;
     mount.replace(with, &original)?;
-    contents::clear(with)
+    folders::clear(with)
 }
 
 impl Drop for NodeFolder {
@@ -435,9 +477,11 @@ impl Drop for NodeFolder {
 fn mount_in(folder: &Path) -> io::Result<Mount> {
     let (data, disk) = (folder.join(DATA), folder.join(DISK));
     let (backing, removed) = (disk.join(DATA), disk.join("removed"));
-    for folder in [&data, &backing, &removed] {
+    for folder in [&data, &removed] {
         fs::create_dir_all(folder)?;
     }
+    // The node may have data already.
+    fs::rename(&data, &backing).and_then(|()| fs::create_dir(&data))?;
     let mount = Mount::open(&data, &backing, &removed)?;
     // The kernel caches the name. Otherwise the first probe would wait for a sync of the folder that hangs.
     mount.probe(ProbeCall::Read)?;

@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use fuser::{BackgroundSession, Config, INodeNo, Notifier, Session, SessionACL};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
-use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{getgid, getuid};
 
 use super::condition::DiskCondition;
@@ -27,7 +26,7 @@ use super::pick::{Bit, NEW_FILE, PROBE_FILE, files_below};
 use super::probe_call::{self, PROBE_BYTES, ProbeCall};
 use super::undo::{BeyondExt4, Loss, LostData, Promise};
 use super::whole_syncs::WholeSyncs;
-use super::{contents, locked};
+use super::{folders, locked};
 
 /// The device on which the kernel sends the calls of programs.
 pub(super) const DEVICE: &str = "/dev/fuse";
@@ -53,17 +52,6 @@ struct Corruption {
     flips: Vec<Result<Bit, String>>,
     /// Files from which reads returned wrong data. A page that a program has mapped may still have it.
     cached: BTreeSet<u64>,
-}
-
-/// Moves the calling thread into a new mount namespace, and with it the threads that it starts from now on.
-///
-/// # Errors
-/// When this process has no permission.
-pub fn enter_mount_namespace() -> io::Result<()> {
-    unshare(CloneFlags::CLONE_NEWNS)?;
-    // Mounts in here are visible only in here.
-    mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)?;
-    Ok(())
 }
 
 /// Runs `start` in a thread with the policy SCHED_BATCH, which the threads that it starts inherit. Such threads do not preempt others when
@@ -258,7 +246,7 @@ impl Mount {
 
     /// The number of entries in the root, without the controller's own.
     pub(super) fn entries(&self) -> io::Result<usize> {
-        contents::count_entries(&self.files.backing)
+        folders::count_entries(&self.files.backing)
     }
 }
 

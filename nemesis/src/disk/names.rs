@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use std::ffi::OsString;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -59,6 +60,15 @@ enum ChangeKind {
     Removed { entry: Entry, kept: Kept },
     Renamed { from: Entry, to: Entry, replaced: Option<Kept> },
     Exchanged { one: Entry, other: Entry },
+}
+
+/// One step that undoes a change in a copy of the folder. A name has the number of its folder.
+pub(super) enum Reversal {
+    Remove((u64, OsString)),
+    /// The removed file at this path gets its name again.
+    Restore(PathBuf, (u64, OsString)),
+    /// One of the two names may be free.
+    Exchange((u64, OsString), (u64, OsString)),
 }
 
 /// A removed file or folder, by its name in the folder of removed files.
@@ -176,11 +186,6 @@ impl Names {
         self.forget(self.changes.len());
     }
 
-    /// Accepts what the syncs of files have made durable.
-    pub(super) fn keep_journaled(&mut self) {
-        self.forget(self.journaled);
-    }
-
     fn count_until(&self, is_last: impl Fn(&Change) -> bool) -> usize {
         self.changes.iter().rposition(is_last).map_or(0, |last| last + 1)
     }
@@ -236,6 +241,32 @@ impl Names {
         }
         self.forget(durable);
         Ok(changed)
+    }
+
+    /// The steps that [`Names::undo`] would take.
+    pub(super) fn reversals(&self, durable: usize) -> Vec<Reversal> {
+        let name = |(folder, name): &Entry| (folder.id, name.clone());
+        let restore = |kept: &Kept, entry| {
+            Reversal::Restore(
+                format!("/proc/self/fd/{}/{}", self.removed.as_raw_fd(), kept.name).into(),
+                name(entry),
+            )
+        };
+        let mut steps = Vec::new();
+        for change in self.changes.range(durable..).rev() {
+            match &change.kind {
+                ChangeKind::Created { entry, .. } => steps.push(Reversal::Remove(name(entry))),
+                ChangeKind::Removed { entry, kept } => steps.push(restore(kept, entry)),
+                ChangeKind::Renamed { from, to, replaced } => {
+                    steps.push(Reversal::Exchange(name(to), name(from)));
+                    steps.extend(replaced.as_ref().map(|kept| restore(kept, to)));
+                }
+                ChangeKind::Exchanged { one, other } => {
+                    steps.push(Reversal::Exchange(name(one), name(other)))
+                }
+            }
+        }
+        steps
     }
 
     /// Keeps a file that is about to be removed, by a second name; or moves a folder away, which cannot have one.

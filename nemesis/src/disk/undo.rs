@@ -25,7 +25,7 @@ const SECTOR: usize = 512;
 pub(super) const WRITTEN_BACK_AFTER: Duration = Duration::from_secs(30);
 
 /// How to restore a file as it was synced, or as the kernel has last written it back.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Undo {
     /// The time of the first change.
     since: Instant,

@@ -5,10 +5,11 @@ use rand::seq::IteratorRandom;
 
 use super::effect::Effect;
 use super::info::cards;
-use super::{FaultInfo, Requirement, Target};
+use super::{FaultInfo, Imaging, Requirement, Target};
 
 pub(super) const KINDS: &[FaultInfo] = &[FaultInfo {
     name: "swap-addresses",
+    images: Imaging::Afterwards,
     color: "#44aa99",
     deck: |spec, _, _| cards(spec.shape, &[Target::Leader, Target::One]),
     nodes_min: |_| 2,

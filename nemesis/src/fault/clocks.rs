@@ -7,7 +7,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::effect::{Effect, Injection};
 use super::info::{Strengths, is_duration};
-use super::{FaultInfo, Requirement, Shape, Simulated, Strength};
+use super::{FaultInfo, Imaging, Requirement, Shape, Simulated, Strength};
 use crate::clocks::{ClockChange, Deviation};
 
 /// The wall clock jumps.
@@ -30,6 +30,7 @@ const SWAYS: RangeInclusive<u8> = 26..=29;
 
 pub(super) const KINDS: &[FaultInfo] = &[FaultInfo {
     name: "clock",
+    images: Imaging::Never,
     color: "#44aa99",
     shapes: &[WALL_JUMP, WALL_SKEW, WALL_STROBE, MONOTONIC_JUMP, MONOTONIC_SKEW, MONOTONIC_SWAY],
     strengths: |shape| match shape {

@@ -7,7 +7,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::effect::{Effect, Injection};
 use super::info::{Strengths, WITHOUT_MAJORITY, cards, is_duration, needs_another_node};
-use super::{ELECTION, Fault, FaultInfo, Requirement, Shape, Simulated, Strength, Target};
+use super::{ELECTION, Fault, FaultInfo, Imaging, Requirement, Shape, Simulated, Strength, Target};
 use crate::disk::{ALWAYS, DiskCondition, Full, Hang, Loss, Promise};
 use crate::topology::NodeState;
 
@@ -101,6 +101,7 @@ pub(super) const KINDS: &[FaultInfo] = &[
     },
     FaultInfo {
         name: "io-error",
+        images: Imaging::Never,
         color: "#882255",
         shapes: &[SYNC, WRITE, READ],
         simulated: Some(Simulated::IoError),
@@ -109,6 +110,7 @@ pub(super) const KINDS: &[FaultInfo] = &[
     },
     FaultInfo {
         name: "disk-full",
+        images: Imaging::Afterwards,
         color: "#bbbbbb",
         simulated: Some(Simulated::DiskFull),
         effect: |_, random| {
@@ -169,6 +171,7 @@ const POWER: FaultInfo = FaultInfo {
 const DAMAGE: FaultInfo = FaultInfo {
     deck: |spec, _, _| cards(spec.shape, &[Target::One, Target::Leader, Target::Follower]),
     loses_synced_data: true,
+    images: Imaging::Never,
     ..DISK
 };
 

@@ -36,12 +36,27 @@ pub struct FaultInfo {
     pub loses_synced_data: bool,
     /// Whether it stops its nodes, and leaves the others alone. Then one election ends the outage.
     pub stops_nodes: bool,
+    /// When a crash image is fair in a run with this fault.
+    pub images: Imaging,
     /// States in which a node can be a target.
     pub(crate) candidates: &'static [NodeState],
     /// How it is undone, in one line for the ledger.
     pub(crate) undo: &'static str,
     /// Decides at random what the fault and its targets leave open. Nothing happens to the cluster yet.
     pub(crate) effect: fn(&Injection, &mut ChaCha8Rng) -> Effect,
+}
+
+/// Which crash images a fault allows. A fork starts with healthy nodes, links and disks, so it ends most faults by itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Imaging {
+    /// All.
+    Always,
+    /// While it is active, its targets are neither members nor strangers. A fork leaves them out.
+    WithoutTargets,
+    /// None while it is active, because it takes further steps to end it.
+    Afterwards,
+    /// None from its start on: it spoils data, or changes the program or its clock.
+    Never,
 }
 
 /// Returns variants and targets; several equal entries make a combination more likely.
@@ -127,6 +142,7 @@ impl FaultInfo {
         simulated_shapes: &[],
         loses_synced_data: false,
         stops_nodes: false,
+        images: Imaging::Always,
         candidates: &[NodeState::Up],
         undo: "",
         effect: |_, _| unreachable!("each entry of a table says what its fault does"),

@@ -2,7 +2,7 @@
 
 use super::effect::Effect;
 use super::info::{NO_STRENGTH, cards};
-use super::{FaultInfo, Requirement, Simulated, Target};
+use super::{FaultInfo, Imaging, Requirement, Simulated, Target};
 use crate::admin::AdminCommand;
 use crate::topology::NodeState;
 
@@ -54,6 +54,7 @@ const MEMBERS: FaultInfo =
 
 /// What faults have in common that remove a member.
 const REMOVAL: FaultInfo = FaultInfo {
+    images: Imaging::WithoutTargets,
     deck: |spec, _, _| cards(spec.shape, &[Target::One, Target::Leader, Target::Follower]),
     conflict: |_, _| Some("only one member can be missing at a time"),
     needs: |_| &[Requirement::Commands(&[AdminCommand::Remove, AdminCommand::Add])],

@@ -43,7 +43,7 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::topology::{NamedLink, NodeNumber};
 pub use grudge::{HALVES, ISOLATE, MOVING};
-pub use info::{FaultInfo, Simulated};
+pub use info::{FaultInfo, Imaging, Simulated};
 pub use requirement::{Available, Requirement};
 pub(crate) use scope::OTHER;
 pub use text::{FaultError, parse};

@@ -8,12 +8,13 @@ use serde::{Deserialize, Deserializer, de};
 
 use super::effect::Effect;
 use super::info::cards;
-use super::{FaultInfo, FaultKind, Name, Target, steering};
+use super::{FaultInfo, FaultKind, Imaging, Name, Target, steering};
 use crate::admin::OwnFault;
 
 /// What they all have in common.
 pub(super) const INFO: FaultInfo = FaultInfo {
     name: "own",
+    images: Imaging::Afterwards,
     color: COLORS[0],
     deck: |spec, _, _| {
         cards(None, &spec.target.map_or(vec![Target::Leader, Target::One], |target| vec![target]))

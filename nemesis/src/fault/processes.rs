@@ -7,7 +7,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::effect::Effect;
 use super::info::{NO_STRENGTH, Strengths, WITHOUT_MAJORITY, cards, is_share, needs_another_node};
-use super::{FaultInfo, FaultSpec, Requirement, Shape, Simulated, Strength, Target};
+use super::{FaultInfo, FaultSpec, Imaging, Requirement, Shape, Simulated, Strength, Target};
 use crate::topology::NodeState;
 
 const GENTLE: Shape = Shape("gentle");
@@ -66,6 +66,7 @@ pub(super) const KINDS: &[FaultInfo] = &[
     },
     FaultInfo {
         name: "memory",
+        images: Imaging::Afterwards,
         color: "#aa4499",
         deck: WITHOUT_MAJORITY,
         undo: "remove the limit of memory, and start the nodes that ended because of it",
@@ -74,6 +75,7 @@ pub(super) const KINDS: &[FaultInfo] = &[
     },
     FaultInfo {
         name: "twin",
+        images: Imaging::Afterwards,
         color: "#882255",
         deck: |spec, _, _| cards(spec.shape, &[Target::Leader, Target::Follower]),
         undo: "kill the second processes",
@@ -82,6 +84,7 @@ pub(super) const KINDS: &[FaultInfo] = &[
     },
     FaultInfo {
         name: "upgrade",
+        images: Imaging::Never,
         color: "#bbbbbb",
         shapes: &[MIXED],
         strengths: |shape| {

@@ -27,12 +27,9 @@ mod report;
 
 use std::borrow::Cow;
 
+pub(crate) use crate::node_spec::{FILES, LOGS};
 pub use cause::Cause;
 
-/// The copy of what a node has written into log files of its own.
-pub(crate) const FILES: &str = "files.log";
-/// The logs in the folder of a node.
-pub(crate) const LOGS: [&str; 3] = ["stderr.log", "stdout.log", FILES];
 /// Prefix of folders in the folder of a node. `replaced-1` has the logs and traces of the first node that had the same address.
 pub const REPLACED: &str = "replaced-";
 

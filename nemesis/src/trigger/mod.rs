@@ -13,11 +13,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::topology::NodeNumber;
 
+pub use crate::node_spec::OBSERVED;
 pub use tail::Tail;
 pub use watch::{TriggerMatch, TriggerWatch, pattern};
-
-/// The file in the folder of a node without a trace to which an observer writes its events, in the form of a trace.
-pub const OBSERVED: &str = "observed.jsonl";
 
 /// An event that a planned fault waits for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

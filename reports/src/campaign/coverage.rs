@@ -10,7 +10,7 @@ pub use super::situations::Visits;
 use super::{Entry, Untested, situations};
 use crate::fault::{FaultSpan, LeaderChange};
 use crate::node_log;
-use crate::results::Results;
+use crate::results::{Results, images};
 use crate::terminal::Row;
 use crate::timeline::logs;
 
@@ -30,6 +30,11 @@ const LISTED_MAX: usize = 20;
 pub struct Coverage {
     /// By the pattern of their file.
     pub crash_points: BTreeMap<String, BTreeMap<String, u64>>,
+    /// The tests of crash images.
+    #[serde(default)]
+    quick_tests: u64,
+    #[serde(default)]
+    forks: u64,
     /// By kind, and then by situation.
     pub faults: BTreeMap<String, BTreeMap<String, u64>>,
     /// The conclusive runs with each workload, size and value of an option.
@@ -50,11 +55,14 @@ impl Coverage {
         for visit in results.figures().flat_map(|figures| &figures.situations) {
             reached.situations.entry(visit.name.clone()).or_default().add(&Visits::of(visit));
         }
-        for point in results.figures().filter_map(|figures| figures.crash_points.as_ref()).flatten() {
+        for point in results.crash_points().into_iter().flatten() {
             let follows = point.follows.as_ref().map(|other| format!(" after {other}")).unwrap_or_default();
             let file = point.operation.rsplit(' ').next().unwrap_or_default().to_owned();
             let name = format!("{}{follows}", point.operation);
-            reached.crash_points.entry(file).or_default().insert(name, point.hits());
+            reached.crash_points.entry(file).or_default().insert(name, point.tries());
+        }
+        if let Some(images) = results.figure(|figures| figures.images.as_ref()) {
+            (reached.quick_tests, reached.forks) = (images.quick_tests, images.forks);
         }
         let mut activities = Vec::new();
         node_log::each_line(folder, |node, line| {
@@ -162,6 +170,7 @@ impl Coverage {
         for (name, more) in &other.situations {
             self.situations.entry(name.clone()).or_default().add(more);
         }
+        (self.quick_tests, self.forks) = (self.quick_tests + other.quick_tests, self.forks + other.forks);
         add(&mut self.settings, &other.settings);
         add(&mut self.log_lines, &other.log_lines);
         for words in other.log_lines.keys() {
@@ -182,12 +191,16 @@ impl Coverage {
         let shares = shares.iter().filter(|(_, counts)| !counts.is_empty()).map(|(name, counts)| {
             format!("{} of {} {name}", counts.iter().filter(|count| **count > 0).count(), counts.len())
         });
-        match Vec::from_iter(shares).as_slice() {
+        let reached = match Vec::from_iter(shares).as_slice() {
             [] => "No night has made a run yet.".into(),
             [only] => format!("All nights so far have reached {only}."),
             [others @ .., last] => {
                 format!("All nights so far have reached {}, and {last}.", others.join(", "))
             }
+        };
+        match self.quick_tests + self.forks {
+            0 => reached,
+            _ => format!("{reached} Crash images had {}.", images::tests(self.quick_tests, self.forks)),
         }
     }
 
@@ -225,7 +238,7 @@ impl Coverage {
     pub(super) fn lists(&self) -> Vec<(String, Vec<&str>)> {
         let all: [(_, Vec<_>, _); 3] = [
             ("Settings that were never reached", self.settings.iter().collect(), 0),
-            ("Crash points that were never hit", self.crash_points.values().flatten().collect(), 0),
+            ("Crash points that were never tried", self.crash_points.values().flatten().collect(), 0),
             ("Log lines of a single run", self.log_examples.values().map(|line| (line, &1)).collect(), 1),
         ];
         let lists = all.into_iter().filter_map(|(title, mut items, wanted)| {

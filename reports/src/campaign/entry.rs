@@ -72,6 +72,8 @@ pub struct Facts {
     pub after_s: f64,
     /// Whether other nights have no such run, so that its figures cannot be compared.
     pub is_drawn: bool,
+    /// Whether it has taken crash images, which disturb its times.
+    pub has_images: bool,
     /// Whether it was the second try of a starved run, without other runs beside it.
     pub was_alone: bool,
     /// Whether it was starved, and its second try has proved what it had violated.
@@ -118,6 +120,7 @@ impl Entry {
                 violations: results.violations(),
                 proof: Some(results.summary()),
                 planned_s: results.time_limit_s,
+                has_images: results.has_images(),
                 recovery_times: RecoveryTimes::of(results)
                     .map(|times| times.counted().map(FaultTime::time).collect()),
                 ..Facts::default()
@@ -168,7 +171,7 @@ impl Entry {
     }
 
     pub(super) fn counts_for_figures(&self) -> bool {
-        self.verdict == Verdict::Valid && !self.is_overloaded && self.driven_s > 0.0
+        self.verdict == Verdict::Valid && !self.is_overloaded && !self.facts.has_images && self.driven_s > 0.0
     }
 
     /// Whether the run counts as a failure.

@@ -152,7 +152,7 @@ fn columns(results: &Results, run: &str) -> Columns {
         ("latency_p99_ms", slowest_ms.into()),
         ("commit_id", results.labels.get("commit").cloned().into()),
         ("campaign", results.labels.get("campaign").cloned().into()),
-        ("overloaded", results.is_overloaded().into()),
+        ("overloaded", (results.is_overloaded() || results.has_images()).into()),
         ("recovery_time_count", times.map(|times| integer(times.count)).into()),
         ("recovery_time_p50_ms", times.and_then(|times| times.p50_ms).into()),
         ("recovery_time_max_ms", times.and_then(|times| times.max_ms).into()),

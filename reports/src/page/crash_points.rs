@@ -1,4 +1,4 @@
-//! The section of `report.html` on crash points: which operations of the nodes were seen, and at which a fault ended a node.
+//! The section of `report.html` on crash points: which operations of the nodes were seen, and which of them a fault or an image has tried.
 
 use maud::{Markup, html};
 
@@ -8,11 +8,12 @@ use crate::results::Results;
 use crate::results::figures::CrashPoint;
 use crate::wording::counted;
 
-/// Empty if the run had no such fault.
+/// Empty if the run has not watched them.
 pub(super) fn section(results: &Results) -> Markup {
-    let Some(points) = results.figure(|figures| figures.crash_points.as_ref()) else { return html! {} };
+    let Some(points) = results.crash_points() else { return html! {} };
+    let images = results.figure(|figures| figures.images.as_ref());
     let count = |number: u64| if number == 0 { "–".to_owned() } else { number.to_string() };
-    let columns = [
+    let mut columns = vec![
         Text("operation"),
         Text("follows"),
         Text("frequency"),
@@ -20,6 +21,7 @@ pub(super) fn section(results: &Results) -> Markup {
         Number("hit before"),
         Number("hit after"),
     ];
+    columns.extend(images.iter().flat_map(|_| [Number("images before"), Number("images after")]));
     let rows = html! {
         @for point in points {
             tr {
@@ -29,6 +31,10 @@ pub(super) fn section(results: &Results) -> Markup {
                 td.number { (point.seen) }
                 td.number { (count(point.hit_before)) }
                 td.number { (count(point.hit_after)) }
+                @if images.is_some() {
+                    td.number { (count(point.images_before)) }
+                    td.number { (count(point.images_after)) }
+                }
             }
         }
     };
@@ -40,6 +46,7 @@ pub(super) fn section(results: &Results) -> Markup {
                 (points.iter().filter(|point| point.hits() > 0).count()) " of them, and ended a node "
                 (counted(points.iter().map(CrashPoint::hits).sum(), "time")) "."
             }
+            @if let Some(images) = images { p { "Crash images: " (images.summary()) "." } }
             (table("Crash points", &columns, &rows))
             p.note {
                 b { "Operation: " } "a change in the data folder of a node. " code { "*" } " stands for a number or a random part. "

@@ -8,6 +8,7 @@ mod crash_points;
 pub(crate) mod document;
 mod evidence;
 mod groups;
+mod images;
 pub(crate) mod markdown;
 mod messages;
 mod node_logs;

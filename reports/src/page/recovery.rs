@@ -66,6 +66,9 @@ pub(crate) fn recovery_cells(times: Option<Summary>, outage_ms: Option<f64>) -> 
 /// On an overloaded machine, the figures are not those of the system.
 fn overload(results: &Results) -> Markup {
     html! {
+        @if results.has_images() {
+            p.warning role="note" { "Crash images have held up the disks of this run, so its times do not count for nights and trends." }
+        }
         @if results.is_overloaded() {
             p.warning role="note" {
                 "The machine was overloaded"

@@ -11,7 +11,7 @@ use maud::{Markup, PreEscaped, html};
 
 use super::document::{command, document, facts, json, prose};
 use super::series::Series;
-use super::{board, crash_points, evidence, groups, messages, node_logs, overview, recovery, tables};
+use super::{board, crash_points, evidence, groups, images, messages, node_logs, overview, recovery, tables};
 use crate::figures;
 use crate::messages::Messages;
 use crate::node_log::{NodeLog, TermChange};
@@ -48,6 +48,7 @@ pub(crate) fn report_html(page: &ReportPage<'_>) -> String {
     if page.run.history.is_empty() {
         let main = html! {
             (verdict(results, times))
+            (images::failures(results))
             (node_logs::section(page))
             (what_was_run(results))
             (evidence::section(results, None))
@@ -58,6 +59,7 @@ pub(crate) fn report_html(page: &ReportPage<'_>) -> String {
     }
     let main = html! {
         (verdict(results, times))
+        (images::failures(results))
         (evidence::section(results, page.violation))
         @if let Some(story) = results.leading_timeline() { section { h2 { "What led to it" } (story.html()) } }
         (messages::section(page.messages))

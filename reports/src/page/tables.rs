@@ -162,7 +162,14 @@ pub(super) fn checkers(results: &Results) -> Markup {
 /// Its reasons, remarks and figures, without those that the page shows elsewhere.
 fn details(checker: &StoredCheck) -> Markup {
     let obstacle = checker.obstacle.as_ref().filter(|one| Some(&one.sentence) != checker.reason.as_ref());
-    let figures = json!(Figures { crash_points: None, times: None, work: None, ..checker.figures.clone() });
+    let figures = json!(Figures {
+        crash_points: None,
+        images: None,
+        image: None,
+        times: None,
+        work: None,
+        ..checker.figures.clone()
+    });
     html! {
         @if let Some(obstacle) = obstacle { span { "could not judge: " (prose(&obstacle.sentence)) } (PreEscaped(" &nbsp; ")) }
         @for sentence in checker.sentences().iter().chain(&checker.remarks) { span { (prose(sentence)) } (PreEscaped(" &nbsp; ")) }

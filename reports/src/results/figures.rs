@@ -5,6 +5,7 @@
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value};
 
+use super::images::{FailedImage, Images};
 use crate::groups::GroupFigures;
 use crate::recovery_time::RecoveryTimes;
 
@@ -57,6 +58,12 @@ pub struct Figures {
     /// Of `faults`: the operations on files that the nodes have made, if a fault has waited for one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub crash_points: Option<Vec<CrashPoint>>,
+    /// Of `crash-images`, or of `crashes` if no image was tried: what was tried, and what has failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub images: Option<Images>,
+    /// Of `crashes`, in a fork: the image that it has started from.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image: Option<FailedImage>,
     /// Of `faults`: the attempts to reach a situation.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub situations: Vec<Visit>,
@@ -103,6 +110,12 @@ pub struct CrashPoint {
     pub hit_before: u64,
     /// How often a node was ended just after it.
     pub hit_after: u64,
+    /// How many crash images from just before it were tried.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub images_before: u64,
+    /// The same from just after it.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub images_after: u64,
 }
 
 /// One attempt to steer the cluster into a situation.
@@ -134,6 +147,16 @@ impl CrashPoint {
     pub fn hits(&self) -> u64 {
         self.hit_before + self.hit_after
     }
+
+    /// How often a fault or an image has tried it.
+    pub fn tries(&self) -> u64 {
+        self.hits() + self.images_before + self.images_after
+    }
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 /// Tells a key with `null` from a missing key.

@@ -68,7 +68,11 @@ pub fn add_timelines(results: &mut Results, sources: &Sources<'_>) {
     for (place, (name, checker)) in checkers.into_iter().enumerate() {
         let checked = sources.checked.filter(|_| place == 0);
         for (number, one) in checker.found.iter().enumerate() {
-            if told.len() < TIMELINES_MAX && told.insert((one.signature(), one.excuse.is_some())) {
+            // A violation from a fork has the story of that fork.
+            if one.story.is_none()
+                && told.len() < TIMELINES_MAX
+                && told.insert((one.signature(), one.excuse.is_some()))
+            {
                 let drawn = checker.counterexample.as_ref().filter(|_| number == 0);
                 timelines.push((name.clone(), number, tell(one, drawn, checked, results, sources)));
             }

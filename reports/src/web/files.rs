@@ -35,6 +35,14 @@ const FILE_POLICY: &str =
 
 const PAGES: [&str; 3] = ["report.html", "counterexample.html", crate::line_coverage::PAGE];
 
+/// Whether a file of a run is one of our pages. The fork of a crash image has its own.
+fn is_page(file: &str) -> bool {
+    match Vec::from_iter(file.split('/'))[..] {
+        [name] | [crate::results::images::FOLDER, _, name] => PAGES.contains(&name),
+        _ => false,
+    }
+}
+
 pub(super) async fn file(
     State(server): Shared,
     extract::Path((name, run, file)): extract::Path<(String, String, String)>,
@@ -54,7 +62,7 @@ pub(super) async fn file(
 /// A regular file inside a folder. `None` if there is no such file.
 pub(super) fn send(access: &Access, folder: &Path, file: &str) -> Option<Response> {
     let (opened, size) = open(access, folder, file)?;
-    let policy = if PAGES.contains(&file) { REPORT_POLICY } else { FILE_POLICY };
+    let policy = if is_page(file) { REPORT_POLICY } else { FILE_POLICY };
     let headers = [
         (header::CONTENT_TYPE, content_type(file).to_owned()),
         (header::CONTENT_SECURITY_POLICY, policy.to_owned()),
@@ -103,7 +111,7 @@ fn is_core_dump(file: &File) -> bool {
 }
 
 fn content_type(file: &str) -> &'static str {
-    if PAGES.contains(&file) {
+    if is_page(file) {
         return "text/html; charset=utf-8";
     }
     match file.rsplit('.').next() {

@@ -90,6 +90,9 @@ pub struct Arguments {
     /// Folder of all runs
     #[arg(long, default_value = "runs", value_name = "FOLDER")]
     pub store: PathBuf,
+    /// Also try the crashes that could have happened: restart the nodes on their data of many instants, for up to this time [default: 30s]
+    #[arg(long, value_name = "DURATION", value_parser = time_limit, num_args = 0..=1, default_missing_value = "30s")]
+    pub crash_images: Option<Span>,
     /// Record the run in a deterministic VM, so that `rafture replay` repeats it exactly
     #[arg(long, on_or_off(), action = clap::ArgAction::Set, default_value_t, hide_default_value = true)]
     #[serde(default)]
@@ -97,7 +100,7 @@ pub struct Arguments {
     /// Give the threads of that VM random priorities, which explores more interleavings
     #[arg(long, value_name = "SEED", value_parser = clap::value_parser!(u64).range(1..))]
     pub disturb: Option<u64>,
-    /// With --exact: write a file that repeats the run on any machine with QEMU: `rafture replay FILE`
+    /// With --exact or --crash-images: write a file that repeats the run or its failed image on another machine: `rafture replay FILE`
     #[arg(long, on_or_off())]
     #[serde(skip)]
     pub pack: bool,

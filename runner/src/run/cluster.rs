@@ -10,11 +10,12 @@ pub(super) use crate::launcher::layout;
 use crate::launcher::{self, node_spec};
 use rafture_nemesis::cluster::Cluster;
 use rafture_nemesis::fault::Requirement;
+use rafture_nemesis::fixed_path::FixedPath;
 use rafture_nemesis::hosts::Hosts;
 use rafture_nemesis::process::NodeSpec;
 use rafture_nemesis::short_path::ShortPath;
-use rafture_workloads::systems::described::Described;
 use rafture_workloads::systems::described::groups::Outline;
+use rafture_workloads::systems::described::{Described, Kept};
 use rafture_workloads::systems::{self, Layout, Settings, Status, System};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
@@ -27,6 +28,8 @@ pub(super) struct TestCluster {
     pub(super) system: Arc<dyn System>,
     pub(super) layout: Arc<Layout>,
     pub(super) cluster: Cluster,
+    /// The folders of the nodes, at the paths that they have after the run.
+    folders: Vec<PathBuf>,
     /// For requests of the controller, which no fault affects.
     pub(super) control: Handle,
     /// After the cluster, whose nodes use it.
@@ -34,18 +37,21 @@ pub(super) struct TestCluster {
 }
 
 impl TestCluster {
-    /// Sets up the cluster of `plan` below `folder`. No node runs yet.
+    /// Sets up the cluster of `plan` below `folder`. No node runs yet. With a fixed path, that must show the folder of the nodes already.
     pub(super) fn new(
         plan: &RunPlan,
-        folder: &Path,
+        (folder, fixed): (&Path, Option<&FixedPath>),
         hosts: Hosts,
         system: Arc<dyn System>,
         rafture: PathBuf,
         control: Handle,
     ) -> Result<TestCluster, Error> {
         let nodes = folder.canonicalize()?.join("nodes");
-        let mut layout = launcher::layout_on(&hosts, plan.arguments.nodes, &nodes);
-        let may_have_sockets = system.described().is_some() && !hosts.is_remote() && !plan.arguments.exact;
+        let mut layout =
+            launcher::layout_on(&hosts, plan.arguments.nodes, fixed.map_or(&nodes, FixedPath::path));
+        let real_folders = layout.nodes.iter().map(|node| nodes.join(&node.name)).collect();
+        let may_have_sockets =
+            system.described().is_some() && !hosts.is_remote() && !plan.arguments.exact && fixed.is_none();
         let short_path = may_have_sockets.then(|| ShortPath::of(&nodes)).flatten();
         std::fs::create_dir_all(&nodes).map_err(|source| Error::UnwritableFile(nodes, source))?;
         let folders: Vec<PathBuf> = layout.nodes.iter().map(|node| node.folder.clone()).collect();
@@ -87,7 +93,11 @@ impl TestCluster {
         let file = folder.join("commands.txt");
         std::fs::write(&file, String::from_iter(specs.iter().map(line)))
             .map_err(|source| Error::UnwritableFile(file, source))?;
-        let mut cluster = launcher::cluster::<Error>(hosts, specs, plan.schedule.needs(Requirement::Fuse))?;
+        let mut cluster = launcher::cluster::<Error>(
+            hosts,
+            specs,
+            fixed.is_some() || plan.schedule.needs(Requirement::Fuse),
+        )?;
         if !system.profile().has_planted_bugs {
             cluster.read_log_files(&system.profile().log_files)?;
         }
@@ -100,7 +110,22 @@ impl TestCluster {
         if let Some(program) = plan.arguments.upgrade_program()? {
             cluster.upgrade = Some(systems::absolute(&program)?);
         }
-        Ok(TestCluster { system, layout: Arc::new(layout), cluster, control, _short_path: short_path })
+        Ok(TestCluster {
+            system,
+            layout: Arc::new(layout),
+            cluster,
+            folders: real_folders,
+            control,
+            _short_path: short_path,
+        })
+    }
+
+    /// Takes the place of [`TestCluster::start`] if the nodes have the files of an earlier cluster. It starts none of them.
+    pub(super) fn resume(&self, kept: Kept) -> Result<(), Error> {
+        self.control.spawn(self.system.accompany(Arc::clone(&self.layout)));
+        self.system
+            .described()
+            .map_or(Ok(()), |system| system.resume(&self.layout, kept).map_err(Error::Cluster))
     }
 
     /// Starts all nodes and waits until one of them leads.
@@ -109,7 +134,6 @@ impl TestCluster {
         // It ends with the runtime.
         self.control.spawn(system.accompany(Arc::clone(layout)));
         start_nodes(system, layout, cluster).await?;
-        let folders = cluster.folders();
         let (began, mut first_response) = (Instant::now(), None);
         let mut restart_after = system.profile().restarts_silent_nodes_after;
         let find_leader = |statuses: &[Option<Status>]| {
@@ -137,8 +161,14 @@ impl TestCluster {
                 }),
             )
         };
-        launcher::await_ready(system, layout, Some(&folders), system.profile().start_timeout, find_leader)
-            .await?;
+        launcher::await_ready(
+            system,
+            layout,
+            Some(&self.folders),
+            system.profile().start_timeout,
+            find_leader,
+        )
+        .await?;
         // In production, the kernel has written the first files of a cluster long before the first fault.
         cluster.disks.as_ref().map_or(Ok(()), |disks| Ok(disks.write_back()?))
     }

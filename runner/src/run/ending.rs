@@ -128,7 +128,8 @@ impl Live<'_> {
         if let Some(groups) = self.groups.as_ref().filter(|_| plan.arguments.has_observer()) {
             observation::await_groups(groups, &present, plan, system, quiet).await;
         }
-        if plan.arguments.has_observer() && system.profile().promises.has(Promise::State) {
+        let is_whole = self.start.is_none_or(|start| start.absent.is_empty());
+        if plan.arguments.has_observer() && system.profile().promises.has(Promise::State) && is_whole {
             let limit = 2 * plan.arguments.longest_outage();
             ending.replicas = load::compare_replicas(system, layout, workloads, keys, limit).await;
         }

@@ -86,7 +86,7 @@ pub fn pack(run: &Path) -> Result<(), Error> {
 
 /// Unpacks such a file into `folder`. Returns the folder of the run.
 pub fn unpack(file: &Path, folder: &Path) -> Result<PathBuf, Error> {
-    let hint = " (hint: the folder of a run, or a file of `rafture run --exact --pack`)";
+    let hint = " (hint: the folder of a run, or a file that `--pack` has written)";
     let unpacked =
         File::open(file).and_then(|packed| tar::Archive::new(GzDecoder::new(packed)).unpack(folder));
     unpacked.map_err(|source| Error::UnreadableFile(file.to_owned(), source, hint))?;
@@ -288,6 +288,7 @@ impl Recorded {
             &folder,
             record,
             super::Origin { network: NETWORK.into(), started, began },
+            None,
         )
     }
 }
@@ -315,7 +316,7 @@ pub fn run_request() -> Result<(), Error> {
     let system = plan.arguments.configured_system()?;
     let hosts = check_requirements(&plan, &*system)?;
     let (_stop, stopped) = watch::channel(false);
-    let record = super::record(&plan, answer, hosts, system, env::current_exe()?, None, stopped)?;
+    let record = super::record(&plan, answer, (hosts, None), system, (env::current_exe()?, None), stopped)?;
     let file = File::create(answer.join(RECORD_FILE))?;
     serde_json::to_writer(file, &record).map_err(io::Error::from)?;
     Ok(())

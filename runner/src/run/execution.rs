@@ -13,13 +13,15 @@ use rafture_nemesis::admin::ClusterAdmin;
 use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::cluster::{Cluster, DeadThread};
 use rafture_nemesis::disk::Disks;
+use rafture_nemesis::fixed_path::FixedPath;
 use rafture_nemesis::injector::{Injector, InjectorError};
 use rafture_nemesis::ledger::{Ledger, LedgerLine, State};
 use rafture_reports::LostFiles;
 use rafture_reports::recovery_time::AFTERMATH_NS;
 use rafture_workloads::history_writer::HistoryWriter;
-use rafture_workloads::load::{self, Clients, Load, Probes, WriteOnce};
+use rafture_workloads::load::{self, Clients, Load, Past, Probes, WriteOnce};
 use rafture_workloads::observer::{Observer, SAMPLES};
+use rafture_workloads::systems::described::Described;
 use rafture_workloads::workload::Workload;
 use serde_json::json;
 use tokio::sync::watch;
@@ -28,6 +30,7 @@ use tokio::time::{sleep, timeout};
 use super::cluster::TestCluster;
 use super::deaths::Deaths;
 use super::history::read_history;
+use super::images::{Known, Start, Taken, fairness};
 use super::live::{Live, unless};
 use super::machine_monitor::MachineMonitor;
 use super::plan::has_inferred_leader;
@@ -52,22 +55,41 @@ pub(super) struct Healing {
     pub(super) calm_ns: u64,
 }
 
+/// What a run has to do with crash images.
+#[derive(Clone, Copy)]
+pub(super) struct Imaging<'a> {
+    /// The path at which its nodes have their folders.
+    pub(super) fixed: &'a FixedPath,
+    /// What it starts from, if it is a fork.
+    pub(super) start: Option<&'a Start>,
+    pub(super) takes_images: bool,
+}
+
 /// Starts the cluster, runs the load and the faults of `plan`, and stops the cluster. Files go to `folder`. When `stop`
 /// becomes true, all faults are healed and the run ends early.
 pub(super) async fn execute(
     mut cluster: TestCluster,
     workloads: &[Box<dyn Workload>],
     plan: &RunPlan,
-    folder: &Path,
+    (folder, imaging): (&Path, Option<Imaging<'_>>),
     stop: watch::Receiver<bool>,
 ) -> Record {
-    if let Err(error) = cluster.start().await {
+    let start = imaging.and_then(|imaging| imaging.start);
+    let started = match start {
+        Some(start) => cluster.resume(start.known.kept.clone()),
+        None => cluster.start().await,
+    };
+    if let Err(error) = started {
         // The failed start is the better reason, if the logs cannot be read either.
         let deaths = Deaths::of(&mut cluster, RunClock::start(), None).unwrap_or_default();
         return Record { failure: Some(error), deaths, ..Record::new() };
     }
     let mut record = Record::new();
-    record.failure = phases(&mut cluster, workloads, plan, folder, stop, &mut record).await.err();
+    if let Some(start) = start {
+        (record.clock, record.wall_start, record.start) =
+            (start.clock, start.wall_start, Some(start.clone()));
+    }
+    record.failure = phases(&mut cluster, workloads, plan, (folder, imaging), stop, &mut record).await.err();
     record
 }
 
@@ -75,25 +97,40 @@ async fn phases(
     cluster: &mut TestCluster,
     workloads: &[Box<dyn Workload>],
     plan: &RunPlan,
-    folder: &Path,
+    (folder, imaging): (&Path, Option<Imaging<'_>>),
     stop: watch::Receiver<bool>,
     record: &mut Record,
 ) -> Result<(), Error> {
+    let (start, takes_images) =
+        imaging.map_or((None, false), |imaging| (imaging.start, imaging.takes_images));
     // An emulated machine has its own time, and nobody else uses its processor.
     let lateness = (!plan.arguments.exact).then(LatenessMonitor::start).transpose()?;
     let monitor = || MachineMonitor::start(cluster.cluster.cpu_times().clone(), folder, record.clock);
     let machine = (!plan.arguments.exact).then(monitor).transpose()?;
     let (system, layout) = (Arc::clone(&cluster.system), Arc::clone(&cluster.layout));
-    let (run, writer) = Live::new(plan, cluster, (&*system, &layout), workloads, folder, record.clock, stop)?;
+    let (run, writer) =
+        Live::new(plan, cluster, (&*system, &layout), workloads, folder, (record.clock, start), stop)?;
     let (load, ledger) = (run.load()?, Ledger::create(&folder.join("faults.jsonl"))?);
     let mut keys = ending::writes_once(&plan.arguments, run.system, workloads)
-        .then(|| WriteOnce::new(run.system, run.layout, &run.recorder, load.operation_timeout));
+        .then(|| WriteOnce::new(run.system, run.layout, &run.recorder, load.operation_timeout))
+        .map(|keys| keys.having(start.map(|start| start.known.past.written.clone()).unwrap_or_default()));
+    if let Some(disks) = cluster.cluster.disks.as_ref().filter(|_| takes_images) {
+        let power = fairness::power(&plan.arguments, run.system).expect("the plan was checked");
+        disks.begin_images(power, plan.arguments.seed);
+    }
 
     record.groups.clone_from(&run.groups);
     let nodes = &mut cluster.cluster;
     let phases = async {
-        run.await_statuses().await;
-        let (clients, healing) = run.load_under_faults(&load, keys.as_mut(), ledger, nodes, record).await;
+        if start.is_none() {
+            run.await_statuses().await;
+        }
+        let (clients, healing) = match start {
+            Some(start) => run.restart(start, &load, ledger, nodes, record).await,
+            None => run.load_under_faults(&load, keys.as_mut(), ledger, nodes, record).await,
+        };
+        // A history must not go on after its last reads, so no later image is of use.
+        record.taken = takes_images.then(|| run.end_images(&clients, keys.as_ref(), nodes)).flatten();
         run.last_steps(clients, nodes, record).await;
         run.read_keys(keys.take(), &healing, nodes, record).await;
         record.stopped_ns = run.halt.by_user.borrow().then(|| run.clock.now());
@@ -101,6 +138,12 @@ async fn phases(
     };
     let healing = run.watching(phases).await;
     drop(keys);
+    if let Some((taken, disks)) =
+        record.taken.as_mut().zip(cluster.cluster.disks.as_ref()).filter(|_| start.is_none())
+    {
+        taken.quiet =
+            Some(disks.quiet_image(&folder.canonicalize()?).map_err(|obstacle| obstacle.to_string()));
+    }
 
     // Before the nodes are stopped: a node that shuts down promises nothing.
     let observed = run.observer.as_ref().map_or(Ok(()), Observer::finish);
@@ -147,10 +190,11 @@ impl Live<'_> {
         let ((begin, mut begun), (end, ended)) = (watch::channel(false), watch::channel(false));
         let probes = recovery::probes(plan, system, workloads);
         let probe_interval = probes.as_ref().map(Probes::interval);
-        let activity = &self.activity;
+        let (activity, no_past) = (&self.activity, Past::default());
         let may_be_by_fault = |gap_ns: u64| activity.was_active_since(gap_ns.saturating_sub(AFTERMATH_NS));
         let probes = probes.map(|probes| probes.run(layout, recorder, &may_be_by_fault, ended.clone()));
-        let clients = load::drive_clients(load, system, layout, workloads, recorder, ended.clone());
+        let clients =
+            load::drive_clients((load, &no_past), system, layout, workloads, recorder, ended.clone());
         let writes = keys.map(async |keys| {
             begun.wait_for(|&has_begun| has_begun).await.expect("the nemesis begins before it ends");
             keys.write(plan.time_limit(), ended).await;
@@ -235,12 +279,12 @@ impl Live<'_> {
         result
     }
 
-    fn may_start_slowly(&self) -> bool {
+    pub(super) fn may_start_slowly(&self) -> bool {
         !self.system.profile().promises.has(Promise::QuickRecovery)
     }
 
     /// Passes a step of a fault on to the observer, the progress line and the history.
-    fn note_fault(&self, line: &LedgerLine) {
+    pub(super) fn note_fault(&self, line: &LedgerLine) {
         self.observer.iter().filter(|_| line.loses_synced_data).for_each(Observer::expect_data_loss);
         self.activity.note(line);
         let mut faults = self.progress.faults.borrow_mut();
@@ -285,6 +329,16 @@ impl Live<'_> {
         calm_ns
     }
 
+    /// Takes no more crash images, and adds what their forks must know.
+    fn end_images(&self, clients: &Clients, keys: Option<&WriteOnce<'_>>, nodes: &Cluster) -> Option<Taken> {
+        let (images, points) = nodes.disks.as_ref()?.end_images();
+        let mut past = self.start.map(|start| start.known.past.clone()).unwrap_or_default().and(clients);
+        past.written = keys.map(|keys| keys.written().to_vec()).unwrap_or_default();
+        let kept = self.system.described().map(Described::kept).unwrap_or_default();
+        let known = Known { past, kept, daemons: nodes.daemons(), refusals: self.roll_call.refusals() };
+        Some(Taken { images, points, quiet: None, known })
+    }
+
     /// Completes the record, and stops the cluster. Of several errors, it returns the one that is most likely the cause.
     fn stop(
         self,
@@ -317,7 +371,13 @@ impl Live<'_> {
         let deaths = Deaths::of(cluster, clock, halt.by_user_at.get());
         note_nodes(&cluster.cluster, record);
         let disturbance = cluster.cluster.disturbance().map(str::to_owned).or(halt.shortage.take());
-        let stopped = cluster.cluster.stop();
+        let stopped = match self.start {
+            // An orderly end takes up to a second. Only the files of the built-in node are read after it.
+            Some(_) if !self.system.profile().has_planted_bugs => {
+                cluster.cluster.kill(&Vec::from_iter(0..plan.arguments.nodes)).map(drop)
+            }
+            _ => cluster.cluster.stop(),
+        };
         let (written, path) = (writer.finish(), folder.join("history.jsonl"));
         record.history = read_history(&path)?;
         record.deaths = deaths?;

@@ -2,9 +2,11 @@
 
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::fault::FaultSpec;
+use rafture_reports::Results;
 use rafture_reports::campaign::{Feature, Features, POWER_LOSS};
 use rafture_reports::fault::{FaultSpan, restarts_nodes};
 use rafture_workloads::systems::System;
+use rafture_workloads::systems::guarantees::GivesUp;
 
 use crate::run::{Arguments, FaultList, RunPlan};
 
@@ -19,8 +21,16 @@ pub fn of_run(arguments: &Arguments, faults: impl Iterator<Item = FaultSpec>) ->
     cluster.into_iter().chain(workloads).chain(options).chain(faults).collect()
 }
 
-/// The faults that may have had an effect. A command that the cluster has not completed can still cause a failure.
-pub fn effective(faults: &[FaultSpan], verdict: Verdict) -> impl Iterator<Item = FaultSpec> {
+/// The faults of a run that may have had an effect, with the crashes of its failed images.
+pub fn effective(faults: &[FaultSpan], results: &Results) -> impl Iterator<Item = FaultSpec> {
+    let failed =
+        results.figure(|figures| figures.images.as_ref()).into_iter().flat_map(|images| &images.failed);
+    let crashes = failed.map(|image| FaultSpec::recorded(&format!("crash-point:{}", image.form)));
+    injected(faults, results.verdict).chain(crashes)
+}
+
+/// The same without images. A command that the cluster has not completed can still cause a failure.
+pub fn injected(faults: &[FaultSpan], verdict: Verdict) -> impl Iterator<Item = FaultSpec> {
     let counts = move |fault: &&FaultSpan| {
         fault.applied_ns.is_some() || fault.is_declined && verdict == Verdict::Invalid
     };
@@ -59,6 +69,15 @@ pub fn avoided(system: &dyn System) -> Vec<FaultSpec> {
     system.profile().avoided_faults.iter().map(|text| FaultSpec::recorded(text)).collect()
 }
 
+/// Whether a power loss may take acknowledged writes, with the options of a run and the defaults of the others.
+pub fn gives_up_durability(arguments: &Arguments, system: &dyn System) -> bool {
+    system.profile().options.iter().any(|option| {
+        let chosen = arguments.options.iter().find(|one| one.starts_with(&format!("{}=", option.name)));
+        let value = chosen.cloned().unwrap_or_else(|| format!("{}={}", option.name, option.values[0]));
+        system.profile().guarantees.options.get(&value) == Some(&GivesUp::Durability)
+    })
+}
+
 /// Those of these faults that a situation may aim at any node.
 pub fn faults_for_situations(faults: &FaultList, system: &dyn System) -> Vec<FaultSpec> {
     let avoided = avoided(system);
@@ -85,7 +104,7 @@ mod tests {
                 ..FaultSpan::default()
             },
         );
-        let list = |verdict| FaultList::from_iter(effective(&faults, verdict)).to_string();
+        let list = |verdict| FaultList::from_iter(injected(&faults, verdict)).to_string();
         assert_eq!([Verdict::Invalid, Verdict::Valid].map(list), ["pause,transfer", "pause"]);
     }
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::future::OptionFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use rafture_checker::consistency::Consistency;
 use rafture_checker::online::OnlineChecker;
@@ -25,6 +26,7 @@ use tokio::time::sleep;
 use super::cluster::TestCluster;
 use super::cluster_admin::SystemAdmin;
 use super::fault_activity::FaultActivity;
+use super::images::Start;
 use super::own_checks::OwnChecks;
 use super::progress::{self, Progress};
 use super::quiet::Quiet;
@@ -50,6 +52,8 @@ pub(super) struct Live<'a> {
     pub(super) workloads: &'a [Box<dyn Workload>],
     pub(super) folder: &'a Path,
     pub(super) clock: RunClock,
+    /// What it has started from, if it is a fork.
+    pub(super) start: Option<&'a Start>,
     pub(super) recorder: Recorder,
     pub(super) observer: Option<Observer>,
     /// `None` if the cluster is one group of equal nodes.
@@ -95,7 +99,7 @@ impl<'a> Live<'a> {
         (system, layout): (&'a dyn System, &'a Arc<Layout>),
         workloads: &'a [Box<dyn Workload>],
         folder: &'a Path,
-        clock: RunClock,
+        (clock, start): (RunClock, Option<&'a Start>),
         stop: watch::Receiver<bool>,
     ) -> Result<(Live<'a>, HistoryWriter), Error> {
         let ((any, halted), (wrong_answer, has_wrong_answer)) =
@@ -103,10 +107,17 @@ impl<'a> Live<'a> {
         let on_violation = if plan.arguments.keeps_going() { watch::Sender::new(false) } else { any.clone() };
         let groups = Groups::of(system, layout, Arc::new(move || clock.now()));
         let recorder = Recorder::new(Arc::new(move || clock.now())).with_groups(groups.clone());
-        let online = online_checks(plan, workloads);
+        let recorder = recorder.continuing(start.map(|start| start.position).unwrap_or_default());
+        // A fork is short, and its whole history is checked at its end. The checks of the owner have their own past, which no image holds.
+        let online = if start.is_some() { Vec::new() } else { online_checks(plan, workloads) };
         let writer =
             HistoryWriter::start(&folder.join("history.jsonl"), recorder.clone(), online, wrong_answer)?;
-        let checks = OwnChecks::new(plan.arguments.checks.as_deref(), folder, layout, clock)?;
+        let checks = OwnChecks::new(
+            plan.arguments.checks.as_deref().filter(|_| start.is_none()),
+            folder,
+            layout,
+            clock,
+        )?;
         let observer = observation::start(plan, cluster, groups.clone(), folder, clock, &on_violation)?;
         let (by_user_at, shortage, client_failure) = Default::default();
         let live = Live {
@@ -116,6 +127,7 @@ impl<'a> Live<'a> {
             workloads,
             folder,
             clock,
+            start,
             admin: SystemAdmin::new(plan, cluster, observer.clone(), groups.clone(), recorder.clone()),
             groups,
             recorder,
@@ -123,7 +135,7 @@ impl<'a> Live<'a> {
             checks,
             roll_call: RollCall::new(&plan.arguments, system, layout, workloads),
             quiet: Quiet::new(
-                (!plan.arguments.exact).then(|| cluster.cluster.cpu_times().clone()),
+                (!plan.arguments.exact && start.is_none()).then(|| cluster.cluster.cpu_times().clone()),
                 folder,
                 clock,
             ),
@@ -143,6 +155,7 @@ impl<'a> Live<'a> {
             node_folders: cluster.cluster.folders(),
             starts: cluster.cluster.starts().clone(),
         };
+        start.inspect(|start| live.roll_call.set_refusals(start.known.refusals.clone()));
         Ok((live, writer))
     }
 
@@ -161,8 +174,9 @@ impl<'a> Live<'a> {
         sleep(WATCH_INTERVAL).await;
         cluster.notice_crashes();
         cluster.settle_clocks();
-        if self.plan.arguments.fails_fast()
-            && cluster.dead_threads_so_far().iter().any(|dead| self.is_fatal(dead))
+        if self.start.is_some() && cluster.unexpected_end().is_some()
+            || self.plan.arguments.fails_fast()
+                && cluster.dead_threads_so_far().iter().any(|dead| self.is_fatal(dead))
         {
             self.halt.any.send_replace(true);
         }
@@ -220,9 +234,10 @@ impl<'a> Live<'a> {
                 halt.any.send_replace(true);
             }
         };
+        let length = plan.time_limit() + plan.arguments.recovery_time.0;
         tokio::join!(
             leader,
-            progress::show(progress, recorder, plan.time_limit() + plan.arguments.recovery_time.0),
+            OptionFuture::from(self.start.is_none().then(|| progress::show(progress, recorder, length))),
             reserves,
             client,
             answers,

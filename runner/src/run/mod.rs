@@ -17,6 +17,7 @@
 //! | `live` | what the phases share, and the tasks that watch the run |
 //! | `record` | what is known when the cluster has stopped |
 //! | `ending` | what follows the load: the proof of service, the last reads, the keys that were written once |
+//! | `images`, `restart` | tests the crash images of the run; how the fork of one begins |
 //! | `exact` | the same in an emulated machine, where it repeats exactly |
 //! | `history` | reads the history back from its file |
 //! | `own_checks` | the programs of `--checks` |
@@ -51,6 +52,7 @@ mod fault_list;
 pub mod features;
 pub mod flags;
 pub mod history;
+pub mod images;
 mod live;
 mod machine_monitor;
 mod maelstrom;
@@ -67,6 +69,7 @@ mod proofs;
 pub mod quiet;
 mod record;
 mod recovery;
+mod restart;
 pub mod retention;
 mod roll_call;
 pub mod seen_leaders;
@@ -79,6 +82,7 @@ mod verdict;
 mod write;
 
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher, RandomState};
 use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -89,6 +93,7 @@ use rafture_checker::verdict::Verdict;
 use rafture_coverage::RunCollector;
 use rafture_exact::machine::Booted;
 use rafture_nemesis::fault::Available;
+use rafture_nemesis::fixed_path::FixedPath;
 use rafture_nemesis::hosts::Hosts;
 use rafture_nemesis::machine::Reserve;
 use rafture_reports::counted;
@@ -108,6 +113,7 @@ pub use plan::RunPlan;
 pub use plan::{SCHEDULE_FILE, SHRUNK_FILE};
 pub use sensitive::clean_up;
 pub use system_name::SystemName;
+pub use verdict::IMAGES;
 
 use crate::error::Error;
 use crate::model_program::RunningModel;
@@ -115,6 +121,8 @@ use crate::own_checker::OwnChecker;
 use cluster::TestCluster;
 use cluster_admin::control_runtime;
 use describe::{Origin, describe, version};
+use execution::Imaging;
+use images::Site;
 use record::Record;
 use verdict::Evidence;
 
@@ -201,18 +209,18 @@ fn run_here(plan: &RunPlan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Re
     };
     plan.arguments.checks.as_deref().map(own_checks::warn_of_others).transpose()?;
     let owed = plan.owed(&*system)?;
+    let fixed = plan
+        .arguments
+        .crash_images
+        .map(|_| FixedPath::open(RandomState::new().hash_one(started)))
+        .transpose()?;
     let store = Store::open(&plan.arguments.store)?;
     clean_up(store.path())?;
     let name = plan.arguments.run_name();
     let folder = store.create_run(&name, plan.arguments.seed, started)?;
     sensitive::hide(folder.path())?;
     let plan = &plan.in_folder(folder.path());
-    plan.write(&folder, &owed)?;
-    folder.write_atomic(SCHEDULE_FILE, plan.recorded(folder.path()).as_bytes())?;
-    // The user's file can change before anybody looks into the run.
-    if let Some(text) = description(&plan.arguments) {
-        folder.write_atomic(DESCRIPTION_FILE, text.as_bytes())?;
-    }
+    write_plan(plan, &owed, &folder)?;
     // They stay empty if the cluster does not start.
     folder.write_atomic("history.jsonl", b"")?;
     folder.write_atomic("faults.jsonl", b"")?;
@@ -231,37 +239,70 @@ fn run_here(plan: &RunPlan, rafture: PathBuf, stop: watch::Receiver<bool>) -> Re
             Err(Error::Interrupted) => return Err(Error::Interrupted),
             recorded => recorded.unwrap_or_else(|error| Record { failure: Some(error), ..Record::new() }),
         },
-        Place::Here(hosts) => record(plan, folder.path(), *hosts, system, rafture, collector.as_ref(), stop)?,
+        Place::Here(hosts) => {
+            let imaging = fixed.as_ref().map(|fixed| Imaging { fixed, start: None, takes_images: true });
+            record(
+                plan,
+                folder.path(),
+                (*hosts, imaging),
+                system,
+                (rafture.clone(), collector.as_ref()),
+                stop.clone(),
+            )?
+        }
     };
     sensitive::remove(folder.path(), &mut record)?;
-    let results = conclude(plan, &owed, &folder, record, Origin { network, started, began })?;
+    let site = fixed.as_ref().map(|fixed| Site { plan, rafture: &rafture, fixed, stop: &stop });
+    let results = conclude(plan, &owed, &folder, record, Origin { network, started, began }, site)?;
     // After the verdict, which it must neither change nor delay.
     warn(collector.and_then(|collector| collector.finish().err()));
     // Before files are deleted that a replay compares.
     if plan.arguments.pack && plan.arguments.exact {
         exact::pack(folder.path())?;
+    } else if plan.arguments.pack
+        && let Some(first) = images::replay::Stored::of(&folder)?.first()
+    {
+        first.pack(&folder.path().with_extension("tar.gz"))?;
     }
     if results.verdict == Verdict::Valid {
         retention::apply(&store, &folder, &name, plan.arguments.keep)?;
     }
     sensitive::hand_over_dumps(&store, folder.path());
     hand_over(&store, folder.path());
+    if fixed.is_some() {
+        hand_over(&store, &folder.path().with_file_name(images::MEMORY_FILE));
+    }
     Ok(Finished { results, folder })
 }
 
-/// Judges the record, describes the run, and writes its files.
+/// Writes what a run is, before it has a result.
+fn write_plan(plan: &RunPlan, owed: &plan::Owed, folder: &RunFolder) -> Result<(), Error> {
+    plan.write(folder, owed)?;
+    folder.write_atomic(SCHEDULE_FILE, plan.recorded(folder.path()).as_bytes())?;
+    // The user's file can change before anybody looks into the run.
+    let description = description(&plan.arguments);
+    Ok(description.map_or(Ok(()), |text| folder.write_atomic(DESCRIPTION_FILE, text.as_bytes()))?)
+}
+
+/// Judges the record and its crash images, describes the run, and writes its files.
 fn conclude(
     plan: &RunPlan,
     owed: &plan::Owed,
     folder: &RunFolder,
-    record: Record,
+    mut record: Record,
     origin: Origin,
+    site: Option<Site<'_>>,
 ) -> Result<Results, Error> {
-    let system = plan.arguments.configured_system()?;
+    let (system, taken) = (plan.arguments.configured_system()?, record.taken.take());
     let evidence = Evidence::gather(plan, &*system, folder, record)?;
-    let checkers = verdict::judge(owed, &evidence);
+    let mut checkers = verdict::judge(owed, &evidence);
+    if let Some((site, taken)) = site.zip(taken).filter(|_| evidence.record.failure.is_none()) {
+        sensitive::hide(folder.path())?;
+        verdict::images::add(images::test(site, taken, &evidence, &checkers), &mut checkers);
+        sensitive::reveal(folder.path())?;
+    }
     let described = describe(plan, &*system, folder.name(), origin, &evidence, checkers)?;
-    write::write(folder, &evidence, described)
+    write::write(folder, &evidence, described).inspect(|_| write::list(folder))
 }
 
 /// The text that describes the system, if it is a description.
@@ -295,23 +336,37 @@ enum Place {
 fn record(
     plan: &RunPlan,
     folder: &Path,
-    hosts: Hosts,
+    (hosts, imaging): (Hosts, Option<Imaging<'_>>),
     system: Box<dyn System>,
-    rafture: PathBuf,
-    collector: Option<&RunCollector>,
+    (rafture, collector): (PathBuf, Option<&RunCollector>),
     stop: watch::Receiver<bool>,
 ) -> Result<Record, Error> {
     // An own workload must share the state of this system.
     let workloads = systems::workloads(&*system, &plan.arguments.workload).map_err(Error::Argument)?;
+    let fixed = imaging.map(|imaging| imaging.fixed);
+    if let Some(fixed) = fixed {
+        // Before any thread of the run, because commands of a description need the path too.
+        let nodes = folder.join("nodes");
+        std::fs::create_dir_all(&nodes)
+            .and_then(|()| fixed.show(&nodes))
+            .map_err(|source| Error::UnwritableFile(nodes, source))?;
+    }
     let control = control_runtime(&hosts)?;
-    let cluster = TestCluster::new(plan, folder, hosts, system.into(), rafture, control.handle().clone());
+    let cluster =
+        TestCluster::new(plan, (folder, fixed), hosts, system.into(), rafture, control.handle().clone());
     let record = match cluster {
         Ok(mut cluster) => {
             collector.inspect(|collector| collector.attach(&mut cluster.cluster));
-            let threads = if plan.arguments.rate.is_some_and(|rate| rate <= ONE_THREAD_RATE) { 1 } else { 2 };
+            let is_fork = imaging.is_some_and(|imaging| imaging.start.is_some());
+            let threads = if is_fork || plan.arguments.rate.is_some_and(|rate| rate <= ONE_THREAD_RATE) {
+                1
+            } else {
+                2
+            };
             let runtime =
                 tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build()?;
-            let record = runtime.block_on(execution::execute(cluster, &workloads, plan, folder, stop));
+            let record =
+                runtime.block_on(execution::execute(cluster, &workloads, plan, (folder, imaging), stop));
             runtime.shutdown_background();
             record
         }
@@ -366,6 +421,13 @@ fn check_requirements(plan: &RunPlan, system: &dyn System) -> Result<Hosts, Erro
     }
     if let Some((_, reason)) = plan.schedule.missing_requirement(&Available::Machine(&hosts)) {
         return missing(reason);
+    }
+    if let Some(reason) = plan
+        .arguments
+        .crash_images
+        .and_then(|_| hosts.missing_namespaces().or_else(rafture_nemesis::disk::missing_requirement))
+    {
+        return missing(format!("`--crash-images` cannot work here: {reason}"));
     }
     let store = &plan.arguments.store;
     let folder = store.ancestors().find(|folder| folder.is_dir()).unwrap_or(Path::new("."));

@@ -24,6 +24,8 @@ use crate::command_line::quoted;
 const PARENT_VARIABLE: &str = "RAFTURE_PARENT";
 /// It is set for a run that [`RunProcess::is_disposable`].
 const DISPOSABLE_VARIABLE: &str = "RAFTURE_DISPOSABLE";
+/// It is set for a run that [`RunProcess::is_drawn`].
+const DRAWN_VARIABLE: &str = "RAFTURE_DRAWN";
 /// How often the parent asks whether a run must stop.
 const STOP_INTERVAL_MS: u16 = 100;
 
@@ -38,6 +40,8 @@ pub struct RunProcess {
     pub log: PathBuf,
     /// The parent would delete the reports of a valid run, so the run need not draw them.
     pub is_disposable: bool,
+    /// A night has chosen it, so its crash images get only a share of its CPU time, and are not owed.
+    pub is_drawn: bool,
     /// The lock with which it may ask for a [quiet](super::quiet) machine.
     pub quiet: Option<PathBuf>,
 }
@@ -81,6 +85,7 @@ impl RunProcess {
             .args(&self.arguments)
             .env(PARENT_VARIABLE, std::process::id().to_string())
             .envs(self.is_disposable.then_some((DISPOSABLE_VARIABLE, "1")))
+            .envs(self.is_drawn.then_some((DRAWN_VARIABLE, "1")))
             .envs(self.quiet.iter().map(|lock| (super::quiet::VARIABLE, lock)))
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
@@ -117,6 +122,11 @@ impl RunProcess {
 /// Whether this process is a run that [`RunProcess::is_disposable`].
 pub(super) fn is_disposable() -> bool {
     std::env::var_os(DISPOSABLE_VARIABLE).is_some()
+}
+
+/// Whether this process is a run that [`RunProcess::is_drawn`].
+pub(super) fn is_drawn() -> bool {
+    std::env::var_os(DRAWN_VARIABLE).is_some()
 }
 
 /// Prepares this process for a run: gets the privileges for network namespaces, and ends a [`RunProcess`] when its parent ends.

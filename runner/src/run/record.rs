@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::deaths::Deaths;
 use super::ending::Ending;
+use super::images::{Start, Taken};
 use super::own_checks::Ended;
 use super::recovery::Availability;
 use super::starvation::Machine;
@@ -76,6 +77,12 @@ pub(crate) struct Record {
     pub(super) machine: Machine,
     /// When the user stopped the run, if that was before its end.
     pub(super) stopped_ns: Option<u64>,
+    /// What it has started from, if it is a fork.
+    #[serde(skip)]
+    pub(super) start: Option<Start>,
+    /// Its crash images.
+    #[serde(skip)]
+    pub(super) taken: Option<Taken>,
     /// Why the run could not be finished, if so.
     #[serde(with = "as_sentence")]
     pub(super) failure: Option<Error>,
@@ -122,6 +129,8 @@ impl Record {
             healed_ns: None,
             machine: Machine::default(),
             stopped_ns: None,
+            start: None,
+            taken: None,
             failure: None,
         }
     }

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use nix::fcntl::{FallocateFlags, fallocate};
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::core_dumps;
+use rafture_reports::results::images;
 use rafture_reports::store::{RunFolder, Store, StoreError};
 use rafture_workloads::observer::SAMPLES;
 
@@ -23,7 +24,7 @@ const RECENT_RUNS: usize = 3;
 /// What is large in the folder of a node: its data, the messages of a program for Maelstrom, and a core dump that was left there.
 const NODE_DATA: [&str; 3] = ["data", "messages.jsonl", core_dumps::CORE];
 /// What reports are made of.
-const RAW_DATA: [&str; 3] = ["history.jsonl", "nodes", SAMPLES];
+const RAW_DATA: [&str; 4] = ["history.jsonl", "nodes", SAMPLES, images::FOLDER];
 const REPORTS: [&str; 4] = ["report.html", "plots", "summary.md", "junit.xml"];
 const HOLE_BYTES: usize = 256 << 10;
 

@@ -92,6 +92,16 @@ impl<'a> RollCall<'a> {
         }
     }
 
+    /// The refusals of healthy nodes, if they are known.
+    pub(super) fn refusals(&self) -> Option<BTreeSet<String>> {
+        self.usual.borrow().clone()
+    }
+
+    /// Takes over those of an earlier run.
+    pub(super) fn set_refusals(&self, refusals: Option<BTreeSet<String>>) {
+        self.usual.replace(refusals);
+    }
+
     /// Whether its answers would say nothing, because it has only a read, and no node serves that one.
     pub(super) fn is_blind(&self, proof: &ServiceProof) -> bool {
         let key = self.read.as_ref().map(|read| &read.steps[0].key);

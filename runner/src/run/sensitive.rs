@@ -35,6 +35,17 @@ pub(super) fn hide(run: &Path) -> io::Result<()> {
     }
 }
 
+/// Undoes [`hide`] for a folder in which each part was cleaned by itself.
+pub(super) fn reveal(run: &Path) -> io::Result<()> {
+    if Secrets::known().is_empty() { Ok(()) } else { open_up(run) }
+}
+
+fn open_up(run: &Path) -> io::Result<()> {
+    // The ledger has the usual permissions of a new file.
+    let readers = run.join("faults.jsonl").metadata().map_or(0, |ledger| ledger.mode() & 0o066);
+    fs::set_permissions(run, Permissions::from_mode(0o700 | readers | (readers & 0o044) >> 2))
+}
+
 /// Cleans the folder and the record of a run whose cluster has stopped.
 pub(super) fn remove(run: &Path, record: &mut Record) -> Result<(), Error> {
     let secrets = Secrets::known();
@@ -121,10 +132,7 @@ pub(super) fn remove_from_files(run: &Path, secrets: &Secrets) -> Result<Vec<(St
             .filter(|file| file.exists())
             .try_for_each(|file| mask_file(file, secrets))
             .map_err(unwritable)?;
-        // The plan has the usual permissions of a new file.
-        let readers = run.join("plan.json").metadata().map_or(0, |plan| plan.mode() & 0o066);
-        let mode = 0o700 | readers | (readers & 0o044) >> 2;
-        fs::set_permissions(run, Permissions::from_mode(mode)).map_err(unwritable)?;
+        open_up(run).map_err(unwritable)?;
     }
     let nodes = fs::read_dir(run.join("nodes")).into_iter().flatten().flatten();
     let kept = |node: fs::DirEntry| {

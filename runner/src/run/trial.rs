@@ -57,7 +57,8 @@ pub fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Error> {
         let hosts = check_requirements(&plan, &*trial.system())?;
         let control = control_runtime(&hosts)?;
         let (rafture, handle) = (std::env::current_exe()?, control.handle().clone());
-        let mut cluster = TestCluster::new(&plan, folder.path(), hosts, trial.system(), rafture, handle)?;
+        let mut cluster =
+            TestCluster::new(&plan, (folder.path(), None), hosts, trial.system(), rafture, handle)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let nodes = cluster.cluster.cpu_times().clone();
         let monitor = MachineMonitor::start(nodes, folder.path(), RunClock::start())?;

@@ -28,9 +28,13 @@ pub(super) fn write(folder: &RunFolder, evidence: &Evidence, described: Describe
         catch_unwind(AssertUnwindSafe(|| if is_read { write_reports(folder, &view) } else { Ok(()) }));
     // Last, because a run with results counts as complete.
     write_results(folder, &results)?;
+    timelines.and(written).unwrap_or_else(|panic| resume_unwind(panic))?;
+    Ok(results)
+}
+
+/// Adds a run with results to the index of its store.
+pub(super) fn list(folder: &RunFolder) {
     if let Err(error) = Index::record(folder.path()) {
         tracing::warn!("{error}");
     }
-    timelines.and(written).unwrap_or_else(|panic| resume_unwind(panic))?;
-    Ok(results)
 }

@@ -16,10 +16,10 @@ use rafture_workloads::systems;
 use toml::de::DeValue;
 
 use super::searches;
-use crate::batch::build::Build;
 use crate::error::Error;
 use crate::run::flags::{self, Flag};
 use crate::run::{self, Arguments, RunPlan, read_text};
+use rafture_runner::build::Build;
 
 /// Most runs of one campaign. Its summary is in memory, and people read it.
 pub(super) const CELLS_MAX: usize = 100_000;

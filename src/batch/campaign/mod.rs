@@ -375,6 +375,7 @@ impl CampaignRun<'_> {
         arguments.extend(lines.map(|lines| lines.flag.clone()));
         let process = RunProcess {
             is_disposable: cell.is_disposable,
+            is_drawn: self.campaign.is_exploring,
             quiet: cell.quiet.clone(),
             ..child("run", arguments, self.folder.log(key))?
         };

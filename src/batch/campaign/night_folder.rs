@@ -122,7 +122,7 @@ impl Cell {
         let (results, faults) = (folder.results()?, folder.faults()?);
         let arguments = RunPlan::read(folder)?.arguments;
         let mut stored = Entry::of(self.index, self.title.clone(), &results);
-        let effective = features::effective(&faults, results.verdict);
+        let effective = features::effective(&faults, &results);
         let flags = flags::of(&arguments).into_iter().map(|flag| (flag.name, flag.value)).collect();
         stored.facts.example = Example { flags, features: features::of_run(&arguments, effective) };
         stored.read_errors(folder.path());

@@ -6,11 +6,11 @@ use rafture_reports::store::{RunFolder, UtcTime};
 use rafture_workloads::systems::{self, package};
 
 use super::{CompareArguments, recipe};
-use crate::batch::build::Build;
 use crate::duration::Range;
 use crate::error::{Error, require};
 use crate::run::flags::{self, Flag};
 use crate::run::{Arguments, RunPlan, program, warn};
+use rafture_runner::build::Build;
 
 /// The runs of the old and the new build. They are possible, and their versions are installed.
 pub(super) fn of(

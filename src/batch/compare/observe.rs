@@ -88,7 +88,7 @@ impl Question<'_> {
     }
 
     fn violations(&self, run: &Run<'_>) -> Vec<(Violation, Role)> {
-        let features = features::of_run(run.arguments, features::effective(run.faults, run.results.verdict));
+        let features = features::of_run(run.arguments, features::effective(run.faults, run.results));
         let mut all = run.results.violations();
         let lines = lines_for(&all, self.accepted);
         // A stopped run had no time to tell a lost write from a stale read, and one of them may be accepted.

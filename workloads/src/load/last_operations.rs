@@ -6,9 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use rafture_checker::models::ModelKind;
+use rafture_checker::sorting::SharedSort;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::recorders;
+use super::proof::may_overwrite;
+use super::{Past, recorders};
 use crate::operation::{Completion, Operation};
 use crate::recorder::Recorder;
 use crate::systems::described::groups::Outline;
@@ -24,6 +27,8 @@ const PROCESS_START: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(10);
 /// All operations together may take this many times the limit.
 const LIMITS_MAX: u32 = 12;
+/// So many of the latest keys of a workload are read again before new clients begin.
+const READ_AGAIN_MAX: usize = 50;
 
 /// Carries out the last operations of the workloads (see [`Workload::last`]), one client for each node. If none gets done for `limit`,
 /// the rest is left out. [`Recorder::gaps`] says what is missing then.
@@ -63,19 +68,8 @@ pub async fn finish(
     }
     for_each_node.dedup_by(|one, other| one.operation.steps == other.operation.steps);
     shared.extend(repeatable.into_iter().cycle().take(nodes.len().saturating_sub(shared.len())));
-    let start_time = if system.profile().client_command.is_empty() { Duration::ZERO } else { PROCESS_START };
-    let ending = Ending {
-        layout,
-        workloads,
-        recorders: recorders(workloads, recorder),
-        limit,
-        start_time,
-        deadline: Cell::new(start + start_time + limit),
-        latest_deadline: start + LIMITS_MAX * limit,
-        shared: RefCell::new(shared),
-        open: Cell::new(0),
-        unknown: Cell::new(0),
-    };
+    let ending =
+        Ending { shared: RefCell::new(shared), ..Ending::new(system, layout, workloads, recorder, limit) };
     let of_node = async |node: usize| {
         for task in &for_each_node {
             let mut client = system.client(Arc::clone(layout), Route::Fixed(node));
@@ -97,6 +91,33 @@ pub async fn finish(
     join_all(nodes.iter().copied().map(of_node)).await;
     let left = ending.shared.borrow().iter().filter(|task| task.is_needed).count();
     recorder.note_gap(|gaps| gaps.unfinished = left as u64 + ending.unknown.get());
+}
+
+/// Reads the keys of earlier clients at one node, before new clients change them. If no read gets done for `limit`, the rest is left out.
+pub async fn read_again(
+    (past, node): (&Past, usize),
+    system: &dyn System,
+    layout: &Arc<Layout>,
+    workloads: &[Box<dyn Workload>],
+    recorder: &Recorder,
+    limit: Duration,
+) {
+    let ending = Ending::new(system, layout, workloads, recorder, limit);
+    let serving = Outline::of(system, layout.nodes.len()).client_nodes;
+    let route = Route::Fixed(if serving.contains(&node) { node } else { serving[0] });
+    for (number, workload) in workloads.iter().enumerate() {
+        if !may_overwrite(&**workload) && workload.model() != ModelKind::Etcd {
+            continue;
+        }
+        let mut keys = Vec::from_iter(past.keys(number));
+        keys.order_by_key(|(_, used_ns)| std::cmp::Reverse(*used_ns));
+        let keys = keys.into_iter().take(READ_AGAIN_MAX).map(|(key, _)| key.clone()).collect();
+        let mut client = client_for(system, &**workload, layout, route);
+        for operation in workload.last(keys).into_iter().filter(Operation::is_read) {
+            let task = Task { workload: number, operation, due: Instant::now(), is_needed: true };
+            ending.insist(&mut *client, &task).await;
+        }
+    }
 }
 
 /// One of the last operations.
@@ -137,7 +158,31 @@ struct Ending<'a> {
     unknown: Cell<u64>,
 }
 
-impl Ending<'_> {
+impl<'a> Ending<'a> {
+    fn new(
+        system: &dyn System,
+        layout: &'a Layout,
+        workloads: &'a [Box<dyn Workload>],
+        recorder: &Recorder,
+        limit: Duration,
+    ) -> Ending<'a> {
+        let start_time =
+            if system.profile().client_command.is_empty() { Duration::ZERO } else { PROCESS_START };
+        let start = Instant::now();
+        Ending {
+            layout,
+            workloads,
+            recorders: recorders(workloads, recorder),
+            limit,
+            start_time,
+            deadline: Cell::new(start + start_time + limit),
+            latest_deadline: start + LIMITS_MAX * limit,
+            shared: RefCell::default(),
+            open: Cell::new(0),
+            unknown: Cell::new(0),
+        }
+    }
+
     /// Repeats an operation until it is done. Returns the node that answered it.
     async fn insist(&self, client: &mut dyn Client, task: &Task) -> Option<usize> {
         let mut patience = PATIENCE + self.start_time / 2;

@@ -7,16 +7,18 @@
 //!
 //! `probes` finds the end of an outage, and `write_once` has the keys that show a lost write. `filler` fills a file of the log.
 //! At the end of a run, `proof` asks for service on each key, `last_operations` reads them, and `replicas` compares the copies of the nodes.
+//! `past` lets new clients continue a history.
 
 mod filler;
 mod last_operations;
 mod open_loop;
+mod past;
 mod probes;
 mod proof;
 mod replicas;
 mod write_once;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,8 +37,9 @@ use crate::systems::described::own::OwnWorkload;
 use crate::systems::{Boxed, Client, Layout, Route, System, client_for};
 use crate::workload::{Age, Chooser, Generator, Pin, Workload};
 pub use filler::fill_log;
-pub use last_operations::finish;
+pub use last_operations::{finish, read_again};
 use open_loop::Schedule;
+pub use past::{Past, Position, cut_history};
 pub use probes::Probes;
 pub use proof::ServiceProof;
 pub use replicas::{Replicas, compare_replicas};
@@ -83,13 +86,15 @@ pub struct Clients {
     workers: Vec<Worker>,
     /// One for each workload.
     recorders: Vec<Recorder>,
+    /// The keys of the clients before them, for each workload.
+    earlier_keys: Vec<BTreeSet<String>>,
 }
 
 impl Clients {
     /// Ends the clients, and returns the keys that each workload has used.
     pub fn into_keys(self) -> Vec<BTreeSet<String>> {
-        let mut keys = vec![BTreeSet::new(); self.recorders.len()];
-        self.workers.into_iter().for_each(|worker| keys[worker.workload].extend(worker.keys));
+        let mut keys = self.earlier_keys;
+        self.workers.into_iter().for_each(|worker| keys[worker.workload].extend(worker.keys.into_keys()));
         keys
     }
 }
@@ -104,12 +109,12 @@ pub async fn drive(
     recorder: &Recorder,
     stop: watch::Receiver<bool>,
 ) -> Vec<BTreeSet<String>> {
-    drive_clients(load, system, layout, workloads, recorder, stop).await.into_keys()
+    drive_clients((load, &Past::default()), system, layout, workloads, recorder, stop).await.into_keys()
 }
 
-/// The same, but the clients stay, for the proof of service.
+/// The same, but the clients stay, for the proof of service. They come after those of a [`Past`], which may be empty.
 pub async fn drive_clients(
-    load: &Load,
+    (load, past): (&Load, &Past),
     system: &dyn System,
     layout: &Arc<Layout>,
     workloads: &[Box<dyn Workload>],
@@ -117,6 +122,10 @@ pub async fn drive_clients(
     stop: watch::Receiver<bool>,
 ) -> Clients {
     let recorders = recorders(workloads, recorder);
+    for (workload, recorder) in recorders.iter().enumerate() {
+        recorder.expect_service(past.kinds(workload));
+    }
+    let first_process = recorder.next_process();
     let timeout = Arc::new(OperationTimeout::new(load.operation_timeout));
     // Each workload has both routes to each node.
     let serving = Outline::of(system, layout.nodes.len()).client_nodes;
@@ -136,7 +145,8 @@ pub async fn drive_clients(
             (Route::Fixed(place), workload) => (Route::Fixed(serving[place]), workload),
         };
         let mut choose =
-            Chooser::new(number, matches!(route, Route::Fixed(_)), load.seed).of_workload(workload);
+            Chooser::new(past.next_client() + number, matches!(route, Route::Fixed(_)), load.seed)
+                .of_workload(workload);
         choose.groups.clone_from(&recorder.groups);
         if load.rate.is_some() && !are_few {
             // An outage adds hundreds of clients. If each began with the first collections, reads would grow with the number
@@ -149,8 +159,9 @@ pub async fn drive_clients(
             client.allow_backoff();
         }
         Worker {
-            process: number as u64,
+            process: first_process + number as u64,
             stride: load.rate.map_or(load.concurrency, |_| CLIENTS_MAX) as u64,
+            made_ns: recorder.now(),
             free_since_ns: 0,
             timeout: Arc::clone(&timeout),
             layout: Arc::clone(layout),
@@ -160,12 +171,13 @@ pub async fn drive_clients(
             pin: choose.pin(),
             generator: workloads[workload].generator(choose),
             recorder: recorders[workload].clone(),
-            keys: BTreeSet::new(),
+            keys: BTreeMap::new(),
         }
     };
     let schedule = load.rate.map(|rate| Schedule { rate, seed: load.seed, clients_min, clients_max });
     let workers = run(load, schedule, recorder, &worker, stop).await;
-    Clients { workers, recorders }
+    let keys_of = |workload| past.keys(workload).map(|(key, _)| key.clone()).collect();
+    Clients { workers, recorders, earlier_keys: (0..workloads.len()).map(keys_of).collect() }
 }
 
 /// The route of client number `client`, and the number of its workload. Two neighbours have different routes, and each workload needs both.
@@ -222,6 +234,7 @@ struct Worker {
     process: u64,
     /// What is added to the number when the worker needs a new one. No other worker gets the same.
     stride: u64,
+    made_ns: u64,
     free_since_ns: u64,
     timeout: Arc<OperationTimeout>,
     layout: Arc<Layout>,
@@ -232,8 +245,8 @@ struct Worker {
     pin: Pin,
     generator: Box<dyn Generator>,
     recorder: Recorder,
-    /// All keys that it has used.
-    keys: BTreeSet<String>,
+    /// All keys that it has used, each with the time of its first use.
+    keys: BTreeMap<String, u64>,
 }
 
 impl Worker {
@@ -268,8 +281,8 @@ impl Worker {
         patience: Duration,
     ) -> Completion {
         for step in &operation.steps {
-            if !self.keys.contains(&step.key) {
-                self.keys.insert(step.key.clone());
+            if !self.keys.contains_key(&step.key) {
+                self.keys.insert(step.key.clone(), self.recorder.now());
             }
         }
         let node = &self.layout.nodes[self.client.node()].name;

@@ -171,6 +171,12 @@ impl Clients {
     }
 }
 
+/// Whether a write of this workload can hide that the one before it is lost.
+pub(super) fn may_overwrite(workload: &dyn Workload) -> bool {
+    matches!(workload.model(), ModelKind::Register | ModelKind::CasRegister | ModelKind::RwRegister)
+        || workload.as_own().is_some()
+}
+
 /// Lets so many clients of each workload work on its part.
 async fn work_on(workers: &mut [Worker], parts: &[Part<'_>], most: usize, is_over: &AtomicBool) {
     let mut taken = vec![0; parts.len()];
@@ -234,13 +240,11 @@ impl<'a> Part<'a> {
         let mut kinds = recorder.service(|account| account.kinds(name));
         // Other requests of etcd's API are rare, and an error can be their right answer.
         kinds.retain(|kind| workload.operations().contains(&&*kind.f));
-        let overwrites =
-            matches!(workload.model(), ModelKind::Register | ModelKind::CasRegister | ModelKind::RwRegister);
         let target = |key| Target {
             place: (name.into(), key),
             kinds: kinds.iter().map(|kind| (kind.clone(), DRAWS)).collect(),
             asked: BTreeMap::new(),
-            needs_read: overwrites || workload.as_own().is_some(),
+            needs_read: may_overwrite(workload),
             patience: Duration::ZERO,
         };
         let open = RefCell::new(keys.into_iter().map(target).collect());

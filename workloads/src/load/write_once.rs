@@ -136,6 +136,17 @@ impl<'a> WriteOnce<'a> {
         }
     }
 
+    /// The same with keys that an earlier client has written. It should write no further ones.
+    #[must_use]
+    pub fn having(self, written: Vec<Written>) -> WriteOnce<'a> {
+        WriteOnce { written, ..self }
+    }
+
+    /// Its keys so far, in the order of their writes.
+    pub fn written(&self) -> &[Written] {
+        &self.written
+    }
+
     /// Writes keys beside a load of about this `length`, until `stop` is true.
     pub fn write(&mut self, length: Duration, mut stop: watch::Receiver<bool>) -> Boxed<'_, ()> {
         // The future is boxed so that it is compiled in this crate.

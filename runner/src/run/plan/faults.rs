@@ -92,6 +92,13 @@ fn add_node_flags(arguments: &mut Arguments, schedule: &Schedule, system: &dyn S
     }
 }
 
+impl Arguments {
+    /// Whether this machine has what `--crash-images` needs.
+    pub fn can_take_images(&self) -> bool {
+        disk::missing_requirement().is_none() && has_namespaces(self)
+    }
+}
+
 /// Whether the nodes of a run on this machine get network namespaces.
 fn has_namespaces(arguments: &Arguments) -> bool {
     // Namespaces belong to the thread that opens them.

@@ -61,6 +61,7 @@ impl RunPlan {
             ),
             ("availability", maelstrom::options(arguments)?.is_some_and(|all| all.is_totally_available)),
             ("checks", arguments.checks.is_some()),
+            (verdict::IMAGES, arguments.crash_images.is_some()),
         ];
         checkers.extend(optional.into_iter().filter(|(_, is_on)| *is_on).map(|(name, _)| name.into()));
         Ok(checkers)

@@ -42,6 +42,10 @@ pub(super) fn check_flags(arguments: &Arguments, system: &dyn System) -> Result<
         arguments.hosts.is_none() || !system.profile().has_certificates,
         "`[tls]` does not work with `--hosts`: its files are on this machine (hint: leave one of them out)",
     )?;
+    if arguments.crash_images.is_some() {
+        let refused = |reason| Error::Argument(format!("`--crash-images` does not work here: {reason}"));
+        crate::run::images::fairness::power(arguments, system).map_err(refused)?;
+    }
     let is_for_machine =
         arguments.disturb.is_some() || arguments.kernel.is_some() || !arguments.with.is_empty();
     require(

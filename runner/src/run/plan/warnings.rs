@@ -34,7 +34,9 @@ impl RunPlan {
     pub fn ignores(&self, flag: &Flag, system: &dyn System) -> Option<&'static str> {
         let arguments = &self.arguments;
         Some(match &*flag.name {
-            "pack" if arguments.pack && !arguments.exact => "without `--exact`",
+            "pack" if arguments.pack && !arguments.exact && arguments.crash_images.is_none() => {
+                "without `--exact` or `--crash-images`"
+            }
             "nodes" if flag.value.parse() != Ok(arguments.nodes) => "with `--hosts`: each host is one node",
             "network" if arguments.hosts.is_some() => "with `--hosts`",
             "files" if !self.schedule.needs(Requirement::Fuse) => "without disk faults",

@@ -101,12 +101,15 @@ fn without_effect(evidence: &Evidence, kind: &str, was_applied: bool) -> String 
     format!("`{kind}` never took effect{}", error.map(|error| format!(": {error}")).unwrap_or_default())
 }
 
+/// A crash point as the results have it.
+pub(in crate::run) fn stored_point(point: disk::CrashPoint) -> CrashPoint {
+    let disk::CrashPoint { operation, follows, seen, rare, hit_before, hit_after, .. } = point;
+    CrashPoint { operation, follows, seen, rare, hit_before, hit_after, ..CrashPoint::default() }
+}
+
 /// Adds the list to the check, with a sentence for the summary.
 fn add_crash_points(points: &[disk::CrashPoint], check: &mut Check) {
-    let stored = |disk::CrashPoint { operation, follows, seen, rare, hit_before, hit_after, .. }| {
-        CrashPoint { operation, follows, seen, rare, hit_before, hit_after }
-    };
-    let points = Vec::from_iter(points.iter().cloned().map(stored));
+    let points = Vec::from_iter(points.iter().cloned().map(stored_point));
     check.remarks.push(format!(
         "{} of {} were hit, with {} in all",
         points.iter().filter(|point| point.hits() > 0).count(),

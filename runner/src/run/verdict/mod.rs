@@ -10,6 +10,7 @@ mod durability;
 mod evidence;
 mod faults;
 mod histories;
+pub(super) mod images;
 mod invariants;
 mod keys;
 mod load;
@@ -40,7 +41,9 @@ use super::{has_started_before, traces};
 use check::Check;
 pub(super) use downtime::Downtime;
 pub(super) use evidence::Evidence;
+pub(super) use faults::stored_point;
 use histories::linearizability;
+pub use images::IMAGES;
 use invariants::raft_invariants;
 pub(super) use keys::NO_SERVICE;
 pub(super) use nodes::excusing_fault;
@@ -56,6 +59,7 @@ pub(super) const LIVENESS: &str = "liveness";
 pub(super) const OBSERVER: &str = "observer";
 pub(super) const AVAILABILITY: &str = "availability";
 const OWN_CHECKS: &str = "checks";
+const LOAD: &str = "load";
 const NODES: &str = "nodes";
 const GROUPS: &str = "groups";
 /// The name of the checker of traces.
@@ -100,7 +104,7 @@ pub(super) fn judge(owed: &Owed, evidence: &Evidence) -> StoredChecks {
         ("machine", machine::figures(&record.machine)),
         (OBSERVER, observer),
         ("replicas", observer::replicas(evidence)),
-        ("load", load::reach(evidence)),
+        (LOAD, load::reach(evidence)),
         ("messages", load::messages(evidence)),
         (AVAILABILITY, load::availability(evidence)),
         (OWN_CHECKS, own::checks(&record.own_checks)),
@@ -110,8 +114,10 @@ pub(super) fn judge(owed: &Owed, evidence: &Evidence) -> StoredChecks {
     ]);
     checks.extend(histories);
     // Only the statuses of the run show which groups there are.
-    let owed = owed.iter().cloned().chain(evidence.parts.iter().flat_map(Parts::owed)).collect();
+    let of_parts = evidence.parts.iter().filter(|_| record.start.is_none()).flat_map(Parts::owed);
+    let owed = owed.iter().cloned().chain(of_parts).collect();
     owed::settle(&owed, &mut checks, record.healed_ns.is_some());
+    record.start.iter().for_each(|start| images::only_after(start, &mut checks));
     misfits::judge(evidence, &mut checks);
     record.downtime.explain(&mut checks);
     name_other_causes(evidence, &mut checks);

@@ -10,8 +10,9 @@ use rand_chacha::ChaCha8Rng;
 use super::itinerary::Itinerary;
 use super::measure::Measured;
 use super::settings::Settings;
+use super::space::CRASH_IMAGES;
 use super::tally::Key;
-use super::{Explorer, State, aim, draw, random_faults, tour};
+use super::{Explorer, State, draw, random_faults, tour};
 use crate::batch::gate::Gate;
 use crate::error::Error;
 use crate::run::features;
@@ -20,8 +21,6 @@ use crate::run::features;
 const EARLIER_SHARE: f64 = 0.3;
 const ALONE_SHARE: f64 = 0.25;
 const TRIAL_SHARE: f64 = 0.2;
-/// The chance of a run for crash points that were never hit, as a multiple of that for random faults.
-const CRASH_POINT_SHARE: f64 = 0.4;
 /// Shrinking waits until each situation has had a visit, but not for more than this share of the night.
 const FIRST_VISITS_SHARE: f64 = 0.4;
 /// A run is chosen by its worth among so many.
@@ -31,6 +30,9 @@ const DRAWS_MAX: usize = 300;
 const TOUR_DRAWS_MAX: usize = 20;
 /// A run that would end more than this after the budget is drawn only if no shorter one is found.
 const OVERTIME: Duration = Duration::from_secs(20);
+/// The limits of the time for the crash images of a run. Within them, the run's own CPU time decides.
+const IMAGES_MIN: Duration = Duration::from_secs(2);
+const IMAGES_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub(super) struct Agenda {
@@ -45,6 +47,8 @@ pub(super) struct Agenda {
     pub(super) unshrunk: BTreeMap<Key, (u64, usize)>,
     pub(super) shrinking: usize,
     pub(super) needs_canary: bool,
+    /// Why the runs can have no crash images, if one has found that.
+    pub(super) image_obstacle: Option<String>,
     pub(super) itinerary: Itinerary,
     /// The time that second tries have taken, and how many of them had each kind of fault.
     pub(super) alone_s: f64,
@@ -107,7 +111,7 @@ impl Task {
 impl Explorer<'_> {
     pub(super) fn next_task(&self, random: &mut ChaCha8Rng) -> Result<Task, Error> {
         let state = &mut *self.state();
-        let State { agenda, tally, measured, .. } = state;
+        let State { agenda, tally, .. } = state;
         if std::mem::take(&mut agenda.needs_canary) {
             return Ok(Task::Canary);
         }
@@ -142,14 +146,6 @@ impl Explorer<'_> {
             agenda.shrinking += 1;
             return Ok(Task::Shrink(signature, cell));
         }
-        if random.random_bool(CRASH_POINT_SHARE * (1.0 - agenda.itinerary.tour_share()))
-            && let Some((file, example)) = tally.next_file()
-        {
-            let settings = aim::at_file(&self.space, measured, &self.space.settings_of(&example), &file);
-            if self.space.plan(&settings).is_ok() {
-                return Ok(Task::Run(settings));
-            }
-        }
         self.draw(state, left, random).map(Task::Run)
     }
 
@@ -178,7 +174,9 @@ impl Explorer<'_> {
                     if features.iter().any(|one| measured.refused.contains_key(&one.to_string())) => {}
                 // At the end of the budget, a long run would only delay the verdict.
                 Ok((_, length)) if length > left + OVERTIME && number < 2 * TOUR_DRAWS_MAX => {}
-                Ok((features, _)) => candidates.push(((settings, stops), tally.worth(&features))),
+                Ok((features, length)) => {
+                    candidates.push(((settings, stops, length), tally.worth(&features)))
+                }
                 Err(error) => refusal = error.to_string(),
             }
             if candidates.len() == CANDIDATES {
@@ -186,10 +184,13 @@ impl Explorer<'_> {
             }
         }
         let chosen = candidates.choose_weighted(random, |(_, worth)| *worth);
-        let ((settings, stops), _) =
+        let ((settings, stops, length), _) =
             chosen.map_err(|_| Error::Argument(format!("the campaign leaves no run to draw: {refusal}")))?;
         itinerary.plan(stops);
-        Ok(settings.clone())
+        let time_left = left.saturating_sub(*length).clamp(IMAGES_MIN, IMAGES_MAX);
+        let with_images = settings.clone().with(CRASH_IMAGES, draw::time(time_left.as_secs_f64()));
+        let has_images = self.space.has_images && agenda.image_obstacle.is_none();
+        Ok(if has_images && self.space.plan(&with_images).is_ok() { with_images } else { settings.clone() })
     }
 
     /// Each seed belongs to one shard. Two runs with the same seed in the same second have one name, and could not be merged.

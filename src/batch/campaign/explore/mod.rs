@@ -9,7 +9,6 @@
 //! | `ending` | which runs count, and which of their files stay |
 //! | `draw`, `tour`, `random_faults` | one run from a seed: it visits situations, or has random faults |
 //! | `weights` | the random choices, each with its reason |
-//! | `aim` | a run for the crash points of one file |
 //! | `refusals` | settings and faults that the program lacks |
 //! | `tally` | what the runs so far have shown |
 //! | `agenda` | what comes next |
@@ -18,7 +17,6 @@
 //! | `shrink` | what a failure needs |
 
 mod agenda;
-mod aim;
 mod canary;
 mod draw;
 mod ending;
@@ -64,7 +62,7 @@ use itinerary::Itinerary;
 use measure::Measured;
 pub(super) use refusals::started_before;
 use settings::Settings;
-use space::Space;
+use space::{CRASH_IMAGES, Space};
 use tally::{Key, Tally};
 
 /// The most clusters on one core.
@@ -79,6 +77,7 @@ const PASSES_MAX: u64 = 150;
 const QUIET_SHARE: f64 = 0.2;
 /// It does not change while drawn runs are made, so it also serves as the lock for a [`quiet`] machine.
 const MEASURED_FILE: &str = "measured.json";
+const NO_IMAGES: &str = "the file, the system or this machine rules them out (see `rafture doctor`)";
 
 /// What runs have in common that prove nothing.
 type Obstacle = (Verdict, String);
@@ -268,6 +267,9 @@ impl Explorer<'_> {
             add("settings", Verdict::Valid, sentence, "");
         }
         notes.extend(agenda.itinerary.notes());
+        let is_short_of_images = !self.space.has_images && !self.space.is_given(CRASH_IMAGES);
+        let no_images = is_short_of_images.then(|| NO_IMAGES.into()).or(agenda.image_obstacle);
+        notes.extend(no_images.map(|why| format!("The night has tried no crash images: {why}.")));
         notes.extend(fewest_clusters.map(|count| {
             format!(
                 "The machine was too busy for some runs, so at times the night ran only {} at once.",
@@ -469,7 +471,11 @@ impl Explorer<'_> {
         if results.is_some() || key != cell.key() {
             let _ = fs::remove_file(self.night.folder.log(&key));
         }
-        self.state().agenda.all_s += stored.seconds;
+        let images = results.as_ref().and_then(|results| results.figure(|figures| figures.images.as_ref()));
+        let agenda = &mut self.state().agenda;
+        agenda.image_obstacle =
+            images.and_then(|images| images.obstacle.clone()).or(agenda.image_obstacle.take());
+        agenda.all_s += stored.seconds;
         Ok(Made { stored, results })
     }
 

@@ -11,13 +11,13 @@ use rafture_reports::campaign::{Entry, POWER_LOSS};
 
 use super::draw::time;
 use super::settings::Settings;
-use super::space::Space;
+use super::space::{CRASH_IMAGES, Space};
 use super::weights::TOUR_S;
 use super::{Explorer, Purpose};
 use crate::batch::gate::Gate;
 use crate::error::Error;
 use crate::run::features;
-use crate::run::{FaultList, ListedFault};
+use crate::run::{FaultList, IMAGES, ListedFault};
 use crate::trials::{Goal, Outcome, REPEATS, Trials};
 
 /// The most trials of smaller runs for one failure.
@@ -36,6 +36,9 @@ impl Explorer<'_> {
         gate: &Gate,
     ) -> Result<Option<Shrunk>, Error> {
         let mut best = self.space.settings_of(&first.facts.example);
+        if !first.facts.violations.iter().any(|one| one.signature() == signature && one.check == IMAGES) {
+            best = best.without(CRASH_IMAGES);
+        }
         let mut shrunk = Shrunk {
             example: first.facts.example.clone(),
             command: first.command.clone(),
@@ -84,7 +87,7 @@ impl Explorer<'_> {
         (shrunk.failed, shrunk.tries) = (of_best.failed, of_best.tries);
         shrunk.needs_power_loss = needs_power_loss && shrunk.failed > 1;
         let texts = best.texts();
-        let named = ["workload", "nodes", "faults", "files"]
+        let named = ["workload", "nodes", "faults", "files", CRASH_IMAGES]
             .iter()
             .filter_map(|&name| Some(format!("{name}={}", texts.get(name)?)));
         let options = self.space.changed_options(&best).into_iter().map(|(option, _)| option);

@@ -23,7 +23,8 @@ use crate::run::{Arguments, FaultList, ListedFault, RunPlan};
 
 /// The flags that a night chooses.
 const DRAWN: &str = "nodes workload option rate concurrency operation-timeout election-timeout heartbeat faults files interval \
-                     time-limit recovery-time seed";
+                     time-limit recovery-time seed crash-images";
+pub(super) const CRASH_IMAGES: &str = "crash-images";
 /// A system whose usual workload is one of these guarantees less than linearizability. For other systems they add nothing.
 const WEAK_WORKLOADS: [&str; 6] = ["g-set", "broadcast", "g-counter", "pn-counter", "at-least-once", "echo"];
 /// Each of these faults is possible and fair if the default fault before it is.
@@ -49,6 +50,8 @@ pub(super) struct Space {
     /// The first value is the plain one: the default, unless that gives up a guarantee.
     pub(super) options: BTreeMap<String, Vec<String>>,
     pub(super) faults: FaultList,
+    /// Whether the night gives crash images to its runs.
+    pub(super) has_images: bool,
     guarantees: Guarantees,
 }
 
@@ -69,13 +72,30 @@ impl Space {
         let system = usual.configured_system()?;
         let (guarantees, faults, (sizes, workloads, options)) =
             (system.profile().guarantees.clone(), FaultList::none(), <_>::default());
-        let mut space = Space { system, usual, fixed, axes, sizes, workloads, options, faults, guarantees };
+        let mut space = Space {
+            system,
+            usual,
+            fixed,
+            axes,
+            sizes,
+            workloads,
+            options,
+            faults,
+            has_images: false,
+            guarantees,
+        };
         (space.sizes, space.workloads, space.options) =
             (space.possible_sizes(), space.fair_workloads(), space.safe_options());
-        space.faults = match listed_faults {
+        space.faults = match &listed_faults {
             Some(list) => list.value.as_str().into(),
             None => space.fair_faults()?,
         };
+        // Images have each shape of `crash-point`, at any node.
+        space.has_images = (listed_faults.is_none() || space.has_open("crash-point"))
+            && !space.is_given(CRASH_IMAGES)
+            && space
+                .plan(&space.plain().with(CRASH_IMAGES, "1s"))
+                .is_ok_and(|(plan, _)| plan.arguments.can_take_images());
         Ok(space)
     }
 
@@ -278,12 +298,7 @@ impl Space {
         }
         let plan = RunPlan::new(&meaning(&flags).map_err(Error::Argument)?)?;
         flags.retain(|flag| plan.ignores(flag, &*self.system).is_none());
-        let loses_durability = self.system.profile().options.iter().any(|option| {
-            let chosen =
-                plan.arguments.options.iter().find(|one| one.starts_with(&format!("{}=", option.name)));
-            let value = chosen.cloned().unwrap_or_else(|| format!("{}={}", option.name, option.values[0]));
-            self.gives_up_durability(&value)
-        });
+        let loses_durability = features::gives_up_durability(&plan.arguments, &*self.system);
         // The user may ask for a whole kind that the system avoids.
         let mut avoided = features::avoided(&*self.system);
         avoided.retain(|one| one.shape.is_some() || one.target.is_some());

@@ -4,11 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::coverage::Coverage;
-use rafture_reports::campaign::failures::Example;
 use rafture_reports::campaign::{Entry, Feature, Features, is_conclusive};
 use rafture_reports::results::violations::Kind;
-
-use super::aim;
 
 /// A failure with so many runs needs no further example.
 pub(super) const EXAMPLES: usize = 3;
@@ -22,11 +19,6 @@ const WORTH_POWER: i32 = 3;
 const REPETITION_WORTH: f64 = 0.3;
 /// Each feature begins as if it had so many average runs.
 const PRIOR_RUNS: f64 = 2.5;
-
-/// How often the night aims at one file. Some points exist only once in the life of a node.
-const AIMS_MAX: u32 = 4;
-/// A file that fewer runs have used may come only by chance.
-const USERS_MIN: u32 = 2;
 
 /// The violations that end a run although its cluster still works. A crash is not among them: a run could then only wait for the dead node.
 const PASSABLE: [Kind; 3] = [Kind::History, Kind::Rule, Kind::Checks];
@@ -45,8 +37,6 @@ pub(super) struct Tally {
     workloads: BTreeMap<String, (f64, f64)>,
     /// Also of earlier nights.
     pub(super) coverage: Coverage,
-    /// By the pattern of their name.
-    files: BTreeMap<String, File>,
     /// The words of the features with which a cluster has served.
     pub(super) working: BTreeSet<String>,
 }
@@ -59,31 +49,9 @@ struct Usage {
     useful: f64,
 }
 
-/// A file with crash points.
-#[derive(Default)]
-struct File {
-    /// The cheapest run that has used it, and the cost of that run.
-    example: Option<(Example, u64)>,
-    /// The number of runs that have used it, and the faults that all of them had.
-    users: Option<(u32, Features)>,
-    aims: u32,
-}
-
-impl File {
-    /// A run proves nothing if it waits for a file that does not come, such as one that only a new member or a rare repair creates.
-    fn can_be_aimed_at(&self) -> bool {
-        let (Some((example, _)), Some((runs, faults))) = (&self.example, &self.users) else { return false };
-        *runs >= USERS_MIN && (faults.is_empty() || aim::keeps_faults(example))
-    }
-}
-
 /// The seconds of all its nodes.
 pub(super) fn cost(run: &Entry) -> u64 {
     (run.seconds * run.facts.example.features.nodes().unwrap_or(1) as f64) as u64
-}
-
-fn flag<'a>(example: &'a Example, name: &str) -> Option<&'a String> {
-    example.flags.iter().find(|flag| flag.0 == name).map(|flag| &flag.1)
 }
 
 /// All mixes count as one workload, because the same mix is seldom drawn twice.
@@ -115,10 +83,7 @@ impl Tally {
             *runs += 1;
             common.retain(|one| features.contains(one));
         }
-        // Many aimed runs copy one example, so they are not independent samples.
-        if flag(&run.facts.example, "files").is_none_or(|file| !self.files.contains_key(file)) {
-            self.note_features(features, is_conclusive(verdict), is_repetition);
-        }
+        self.note_features(features, is_conclusive(verdict), is_repetition);
         if run.throughput > 0.0 {
             // Only a valid run shows that its faults had an effect.
             self.working.extend(
@@ -129,7 +94,6 @@ impl Tally {
             );
         }
         self.coverage.add(&run.facts.reached);
-        self.note_files(run, is_conclusive(verdict));
     }
 
     fn note_features(&mut self, features: &Features, is_conclusive: bool, is_repetition: bool) {
@@ -140,32 +104,6 @@ impl Tally {
             let feature = self.features.entry(name.clone()).or_default();
             *feature.runs.entry(workload.into()).or_default() += 1.0;
             feature.useful += f64::from(is_conclusive && !is_repetition);
-        }
-    }
-
-    fn note_files(&mut self, run: &Entry, is_conclusive: bool) {
-        let example = &run.facts.example;
-        match (flag(example, "files"), is_conclusive) {
-            // An aimed run is no example for other files, or all aimed runs would descend from a few.
-            (Some(_), true) | (None, false) => {}
-            // Its example does not repeat well, so the other files also wait for a new one.
-            (Some(aimed), false) => {
-                for (name, file) in &mut self.files {
-                    file.aims += u32::from(name == aimed) * AIMS_MAX / 2;
-                    file.example.take_if(|(other, _)| flag(other, "seed") == flag(example, "seed"));
-                }
-            }
-            (None, true) => {
-                for name in run.facts.reached.crash_points.keys() {
-                    let file = self.files.entry(name.clone()).or_default();
-                    let (runs, faults) = file.users.get_or_insert_with(|| (0, aim::special_faults(example)));
-                    *runs += 1;
-                    faults.retain(|one| example.features.contains(one));
-                    if file.example.as_ref().is_none_or(|(_, least)| cost(run) <= *least) {
-                        file.example = Some((example.clone(), cost(run)));
-                    }
-                }
-            }
         }
     }
 
@@ -192,20 +130,6 @@ impl Tally {
     fn is_frequent(&self, runs: usize, needs: &Features) -> bool {
         let mut features = needs.iter().filter_map(|name| self.features.get(name));
         runs >= EXAMPLES && features.any(|one| runs as f64 >= FREQUENT_SHARE * one.runs.values().sum::<f64>())
-    }
-
-    /// The next file with a crash point that was never hit, and a run that uses it. The files take turns.
-    pub(super) fn next_file(&mut self) -> Option<(String, Example)> {
-        let unhit = |file: &str| self.coverage.crash_points[file].values().filter(|hits| **hits == 0).count();
-        let open = self.files.iter_mut().filter(|(name, file)| {
-            file.can_be_aimed_at() && file.aims < AIMS_MAX && unhit(name) > 0 && *name != "."
-        });
-        let (name, file) = open.min_by_key(|(name, file)| (file.aims, std::cmp::Reverse(unhit(name))))?;
-        file.aims += 1;
-        let (example, cost) = file.example.as_mut()?;
-        // Any later run replaces it, because other settings reach other points.
-        *cost = u64::MAX;
-        Some((name.clone(), example.clone()))
     }
 }
 
@@ -292,57 +216,5 @@ mod tests {
         for feature in ["kill", "pause", "workload=log"] {
             assert!(tally.worth(&Features::from_iter(["workload=set", feature])) > 0.9, "{feature}");
         }
-    }
-
-    #[test]
-    fn an_aim_repeats_the_cheapest_run_until_that_proves_nothing() {
-        let mut tally = Tally::default();
-        for nodes in ["5", "1", "7"] {
-            let mut run = run(Verdict::Valid, &format!("nodes={nodes}"));
-            (run.seconds, run.facts.example.flags) = (10.0, vec![("seed".into(), nodes.into())]);
-            run.facts.reached.crash_points =
-                ["a", "b"].map(|file| (file.into(), [("sync".into(), 0)].into())).into();
-            tally.note(&run, &[]);
-        }
-        let (file, example) = tally.next_file().expect("an aim");
-        assert!(example.features.has("nodes=1"));
-        let mut futile = run(Verdict::Vacuous, "nodes=1");
-        futile.facts.example.flags = [example.flags, vec![("files".into(), file)]].concat();
-        tally.note(&futile, &[]);
-        assert!(tally.next_file().is_none());
-    }
-
-    #[test]
-    fn no_run_aims_at_a_file_that_it_would_not_bring() {
-        let is_aimed_at = |runs: &[&str]| {
-            let mut tally = Tally::default();
-            for faults in runs {
-                let kinds = faults.split(',').filter(|fault| !fault.starts_with("situation"));
-                let mut run = run(Verdict::Valid, &Vec::from_iter(kinds.chain(["nodes=3"])).join(" "));
-                run.facts.example.flags = vec![("faults".into(), (*faults).into())];
-                run.facts.reached.crash_points.insert("a".into(), [("sync".into(), 0)].into());
-                tally.note(&run, &[]);
-            }
-            tally.next_file().is_some()
-        };
-        let (joining, leading) =
-            ("situation:members-change,kill,membership", "situation:transfer,kill,transfer");
-        assert!(!is_aimed_at(&["crash-point"]) && is_aimed_at(&["crash-point", "crash-point,kill"]));
-        assert!(!is_aimed_at(&[joining, joining]) && is_aimed_at(&[joining, leading]));
-        assert!(is_aimed_at(&[joining, "kill,membership"]), "this example keeps its faults");
-    }
-
-    #[test]
-    fn files_take_turns_until_their_crash_points_are_hit() {
-        let mut tally = Tally::default();
-        let reach = |tally: &mut Tally, file: &str, hits| {
-            let mut run = run(Verdict::Valid, "crash-point");
-            run.facts.reached.crash_points.insert(file.into(), [(format!("sync {file}"), hits)].into());
-            (0..USERS_MIN).for_each(|_| tally.note(&run, &[]));
-            tally.next_file().map(|(file, _)| file).unwrap_or_default()
-        };
-        let aimed =
-            [("a", 0), ("b", 0), ("a", 1), ("b", 1)].map(|(file, hits)| reach(&mut tally, file, hits));
-        assert_eq!(aimed, ["a", "b", "b", ""]);
     }
 }

@@ -38,6 +38,7 @@ use std::path::Path;
 
 use super::Options;
 use super::package::{self, Package, Recipe};
+pub use plan::Kept;
 use plan::Plan;
 pub use secrets::Secrets;
 pub use shipped::{SHIPPED, Shipped};

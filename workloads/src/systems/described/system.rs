@@ -16,7 +16,7 @@ use super::file::probe::Transport;
 use super::file::status::GROUPS_MAX;
 use super::file::values::Time;
 use super::health::Health;
-use super::plan::{Plan, logs};
+use super::plan::{Kept, Plan, logs};
 use super::{clients, groups, profile};
 use crate::operation::Operation;
 use crate::systems::timing::{Timing, TimingConfig};
@@ -94,6 +94,22 @@ impl Described {
     /// What a step has got.
     pub async fn before_start(&self, layout: &Layout) -> Result<(), String> {
         self.admin(layout).before_start(&mut *self.steps.lock().await).await?;
+        self.is_set_up.store(true, Relaxed);
+        Ok(())
+    }
+
+    /// What its steps have kept so far.
+    pub fn kept(&self) -> Kept {
+        self.plan.all_kept()
+    }
+
+    /// Takes the place of [`Described::before_start`] for a cluster that has the files of an earlier one.
+    ///
+    /// # Errors
+    /// If the certificates are not among them.
+    pub fn resume(&self, layout: &Arc<Layout>, kept: Kept) -> Result<(), String> {
+        self.plan.continue_cluster(layout, kept)?;
+        clients::start_processes(&self.plan, layout);
         self.is_set_up.store(true, Relaxed);
         Ok(())
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard};
 
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio_rustls::rustls::ClientConfig;
 
@@ -19,11 +20,17 @@ use crate::systems::{Layout, NodeLayout, Options};
 pub(super) struct Access {
     /// Those that the user has set.
     options: Texts,
+    kept: Kept,
+    tls: Option<Arc<ClientConfig>>,
+    limits: Arc<ResponseLimits>,
+}
+
+/// The values that the steps of a description have kept.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Kept {
     of_cluster: Texts,
     /// By the name of the node. They hide those of the cluster.
     of_nodes: BTreeMap<String, Texts>,
-    tls: Option<Arc<ClientConfig>>,
-    limits: Arc<ResponseLimits>,
 }
 
 impl Plan {
@@ -38,6 +45,19 @@ impl Plan {
         let mut access = self.access();
         *access = Access { options: access.options.clone(), tls: tls.map(Arc::new), ..Access::default() };
         Ok(())
+    }
+
+    /// Takes over the values and the certificates of another cluster, whose files this one has.
+    pub(crate) fn continue_cluster(&self, layout: &Layout, kept: Kept) -> Result<(), String> {
+        let tls = self.file.tls.as_ref().map(|_| certificates::read(layout)).transpose();
+        let tls = tls.map_err(|error| format!("cannot read the certificates of `[tls]`: {error}"))?;
+        let mut access = self.access();
+        (access.kept, access.tls) = (kept, tls.map(Arc::new));
+        Ok(())
+    }
+
+    pub(crate) fn all_kept(&self) -> Kept {
+        self.access().kept.clone()
     }
 
     pub(crate) fn set_option(&self, name: &str, value: &str) {
@@ -70,14 +90,14 @@ impl Plan {
     /// Keeps values for one node, or for all.
     pub(crate) fn keep(&self, node: Option<&NodeLayout>, values: Texts) {
         match node {
-            Some(node) => self.access().of_nodes.entry(node.name.clone()).or_default().extend(values),
-            None => self.access().of_cluster.extend(values),
+            Some(node) => self.access().kept.of_nodes.entry(node.name.clone()).or_default().extend(values),
+            None => self.access().kept.of_cluster.extend(values),
         }
     }
 
     pub(crate) fn kept(&self, node: &NodeLayout) -> Texts {
-        let access = self.access();
-        let all = access.of_cluster.iter().chain(access.of_nodes.get(&node.name).into_iter().flatten());
+        let kept = &self.access().kept;
+        let all = kept.of_cluster.iter().chain(kept.of_nodes.get(&node.name).into_iter().flatten());
         all.map(|(name, value)| (name.clone(), value.clone())).collect()
     }
 

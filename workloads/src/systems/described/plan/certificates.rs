@@ -17,7 +17,8 @@ use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::KeyUsagePurpose::{DigitalSignature, KeyCertSign};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use tokio_rustls::rustls::crypto::ring;
-use tokio_rustls::rustls::pki_types::PrivateKeyDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use crate::systems::described::file::Tls;
@@ -49,12 +50,11 @@ pub(super) fn make(tls: &Tls, layout: &Layout) -> Result<ClientConfig, Box<dyn E
             (vec![DigitalSignature], vec![ServerAuth, ClientAuth]);
         // Python requires both extensions since 3.13.
         (subject.is_ca, subject.use_authority_key_identifier_extension) = (IsCa::ExplicitNoCa, true);
-        let (certificate, key) = (subject.signed_by(&key, &issuer)?.der().clone(), key.serialize_der());
-        let text = pem("CERTIFICATE", &certificate);
+        let text = pem("CERTIFICATE", subject.signed_by(&key, &issuer)?.der());
         write(file, &text)?;
         // MongoDB and Kafka want both in one file. Other programs skip the certificate.
-        write(key_file, &(pem("PRIVATE KEY", &key) + &text))?;
-        Ok::<_, Box<dyn Error>>((certificate, key))
+        write(key_file, &(pem("PRIVATE KEY", &key.serialize_der()) + &text))?;
+        Ok::<_, Box<dyn Error>>(())
     };
     // A node may be reached through a proxy, and a fault may give it the address of another one.
     let addresses = layout.nodes.iter().flat_map(|node| node.peers.iter().chain([&node.client, &node.peer]));
@@ -64,13 +64,21 @@ pub(super) fn make(tls: &Tls, layout: &Layout) -> Result<ClientConfig, Box<dyn E
         let [_, file, key_file, ..] = files(node);
         issue(&node.name, hosts.iter().chain([&node.name]).cloned().collect(), &file, &key_file)?;
     }
-    let (certificate, key) = issue(&tls.client_name, Vec::new(), &client_file, &client_key_file)?;
+    issue(&tls.client_name, Vec::new(), &client_file, &client_key_file)?;
+    read(layout)
+}
+
+/// What our clients need, from the files of a cluster.
+pub(super) fn read(layout: &Layout) -> Result<ClientConfig, Box<dyn Error>> {
+    let [ca_file, _, _, client_file, client_key_file] = files(&layout.nodes[0]);
     let mut roots = RootCertStore::empty();
-    roots.add(root.der().clone())?;
+    roots.add(CertificateDer::from_pem_file(ca_file)?)?;
+    let (certificate, key) =
+        (CertificateDer::from_pem_file(client_file)?, PrivateKeyDer::from_pem_file(client_key_file)?);
     #[expect(deprecated, reason = "ring has no post-quantum algorithms, which a test cluster does not need")]
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
     let config = config.with_safe_default_protocol_versions()?.with_root_certificates(roots);
-    Ok(config.with_client_auth_cert(vec![certificate], PrivateKeyDer::Pkcs8(key.into()))?)
+    Ok(config.with_client_auth_cert(vec![certificate], key)?)
 }
 
 fn pem(label: &str, bytes: &[u8]) -> String {

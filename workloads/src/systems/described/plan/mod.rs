@@ -28,6 +28,7 @@ use crate::systems::built_in::BuiltIn;
 use crate::systems::client_process::Processes;
 use crate::systems::package::Package;
 use crate::systems::rafture::Dialect;
+pub use access::Kept;
 pub(super) use launch::variable;
 use lint::located;
 

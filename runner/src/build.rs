@@ -10,11 +10,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use rafture_runner::launcher;
 use rafture_workloads::systems::described::groups::Outline;
 use rafture_workloads::systems::{self, find_program};
 
 use crate::error::Error;
+use crate::launcher;
 use crate::run::{self, Arguments, program};
 
 /// Their names may end with a version, as in `python3.12`.
@@ -24,14 +24,14 @@ const SCRIPTS: [&str; 10] = ["cjs", "exs", "js", "lua", "mjs", "php", "pl", "py"
 const LIBRARIES: [&str; 5] = ["dll", "jar", "pyz", "so", "wasm"];
 
 #[derive(Debug, Default)]
-pub(super) struct Build {
+pub struct Build {
     descriptions: BTreeSet<String>,
     files: BTreeSet<PathBuf>,
 }
 
 impl Build {
     /// Adds the server of a run. `rafture` is the program of the built-in node, or empty if that does not count.
-    pub(super) fn add_run(&mut self, run: &Arguments, rafture: &Path) -> Result<(), Error> {
+    pub fn add_run(&mut self, run: &Arguments, rafture: &Path) -> Result<(), Error> {
         let (system, packages) = (run.configured_system()?, run.packages()?);
         let nowhere = ([127, 0, 0, 1], 1).into();
         let layout =
@@ -63,7 +63,7 @@ impl Build {
     }
 
     /// Adds a file if it is code. A script brings the code that it names, such as the modules beside it.
-    pub(super) fn add_file(&mut self, path: &Path) {
+    pub fn add_file(&mut self, path: &Path) {
         let ending = path.extension().and_then(|ending| ending.to_str()).unwrap_or_default();
         let has_ending = SCRIPTS.contains(&ending) || LIBRARIES.contains(&ending);
         let is_code =
@@ -91,7 +91,7 @@ impl Build {
         }
     }
 
-    pub(super) fn checksum(&self) -> String {
+    pub fn checksum(&self) -> String {
         let files = BTreeSet::from_iter(self.files.iter().filter_map(|path| checksum(path)));
         let mut all = flate2::Crc::new();
         self.descriptions.iter().chain(&files).for_each(|text| all.update(text.as_bytes()));
@@ -99,13 +99,13 @@ impl Build {
     }
 
     /// When the latest of its files was written.
-    pub(super) fn modified(&self) -> Option<SystemTime> {
+    pub fn modified(&self) -> Option<SystemTime> {
         self.files.iter().filter_map(|path| path.metadata().ok()?.modified().ok()).max()
     }
 }
 
 /// The checksum of the content of a file, if it is readable.
-pub(super) fn checksum(path: &Path) -> Option<String> {
+pub fn checksum(path: &Path) -> Option<String> {
     let mut file = flate2::CrcReader::new(File::open(path).ok()?);
     io::copy(&mut file, &mut io::sink()).ok()?;
     Some(format!("{:08x}", file.crc().sum()))

@@ -1,0 +1,127 @@
+//! Which image is tested next: one of a class that has failed before, or else of the class that was tried least.
+//!
+//! A class that is scarce, such as a step of a snapshot, has few tries, because few runs have it. So it comes first whenever a run has it.
+//! A known point can fail in a new state, so the frequent ones get each third turn.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
+use std::sync::Arc;
+
+use rafture_nemesis::disk::images::Form;
+use rand::seq::SliceRandom;
+use rand_chacha::ChaCha8Rng;
+
+use super::memory::Memory;
+use super::source::Candidate;
+
+/// One test in so many is of a frequent point.
+const FREQUENT_TURN: u64 = 3;
+
+/// The two tests of an image.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Test {
+    Quick,
+    Fork,
+}
+
+/// An image in one of its forms.
+#[derive(Clone)]
+pub(super) struct Item {
+    pub(super) candidate: Arc<Candidate>,
+    pub(super) form: Form,
+}
+
+/// The smallest comes first: whether the class has not failed, its tries, how often the run has seen it, its form, and its place.
+type Rank = Reverse<(bool, u16, u64, Form, usize)>;
+
+pub(super) struct Queue<'a> {
+    test: Test,
+    memory: &'a Memory,
+    /// Each with its name in the memory, and the items that are left.
+    classes: Vec<(String, Vec<Item>)>,
+    /// Of the rare classes, and of the frequent ones. Other runs try classes too, so a rank may be too good.
+    ranks: [BinaryHeap<Rank>; 2],
+    turns: u64,
+    random: ChaCha8Rng,
+}
+
+impl Item {
+    /// The name of its class in the memory.
+    pub(super) fn name(&self, test: Test) -> String {
+        format!("{test:?} {} {}", self.form, self.candidate.image.class)
+    }
+}
+
+impl<'a> Queue<'a> {
+    pub(super) fn new(test: Test, memory: &'a Memory, random: ChaCha8Rng) -> Queue<'a> {
+        Queue { test, memory, classes: Vec::new(), ranks: Default::default(), turns: 0, random }
+    }
+
+    pub(super) fn add(&mut self, candidates: &[Arc<Candidate>]) {
+        let mut classes = BTreeMap::<String, Vec<Item>>::new();
+        for candidate in candidates {
+            for form in candidate.image.forms(self.test == Test::Fork) {
+                let item = Item { candidate: Arc::clone(candidate), form };
+                classes.entry(item.name(self.test)).or_default().push(item);
+            }
+        }
+        let mut classes = Vec::from_iter(classes);
+        classes.shuffle(&mut self.random);
+        for (name, mut items) in classes {
+            items.shuffle(&mut self.random);
+            self.classes.push((name, items));
+            self.push(self.classes.len() - 1);
+        }
+    }
+
+    fn push(&mut self, place: usize) {
+        if let Some(item) = self.classes[place].1.last() {
+            let rank = self.rank(place, item);
+            self.ranks[usize::from(!item.candidate.image.is_rare && rank.0.0)].push(rank);
+        }
+    }
+
+    fn rank(&self, place: usize, item: &Item) -> Rank {
+        let name = &self.classes[place].0;
+        Reverse((
+            !self.memory.has_failed(name),
+            self.memory.tries(name),
+            item.candidate.image.seen,
+            item.form,
+            place,
+        ))
+    }
+
+    /// The best rank in one of the two heaps, by what the memory says now.
+    fn best(&mut self, heap: usize) -> Option<Rank> {
+        loop {
+            let old @ Reverse((.., place)) = *self.ranks[heap].peek()?;
+            if self.classes[place].1.last().is_some_and(|item| self.rank(place, item) == old) {
+                return Some(old);
+            }
+            self.ranks[heap].pop();
+            self.push(place);
+        }
+    }
+
+    /// Whether a rare class has failed before, or was never tried.
+    pub(super) fn has_urgent(&mut self) -> bool {
+        self.best(0).is_some_and(|Reverse((has_not_failed, tries, ..))| !has_not_failed || tries == 0)
+    }
+
+    /// Counts the item as tried at once, so that other runs take another one.
+    pub(super) fn next(&mut self) -> Option<Item> {
+        self.turns += 1;
+        let first = usize::from(self.turns.is_multiple_of(FREQUENT_TURN));
+        let Reverse((.., place)) = self.best(first).or_else(|| self.best(1 - first))?;
+        let (name, items) = &mut self.classes[place];
+        self.memory.note_try(name);
+        items.pop()
+    }
+
+    /// Leaves out the other images of a class that has failed.
+    pub(super) fn drop_class(&mut self, item: &Item) {
+        let name = item.name(self.test);
+        self.classes.iter_mut().filter(|(other, _)| *other == name).for_each(|(_, items)| items.clear());
+    }
+}

@@ -1,0 +1,142 @@
+//! The quick test of an image: one node starts on it, without its peers.
+//!
+//! Many correct servers are not ready without their peers, or even exit. So the node must only get as far as it does on the image of a
+//! quiet moment. If it does not, a fork decides.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use rafture_nemesis::clock::RunClock;
+use rafture_nemesis::cluster::{Cluster, NodeState};
+use rafture_nemesis::disk::images::{Cut, Form};
+use rafture_reports::results::violations::Violation;
+
+use super::Site;
+use crate::error::Error;
+use crate::run::cluster::TestCluster;
+use crate::run::deaths::Deaths;
+
+const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+/// A node is at rest if it has not used its disk, and has wanted a CPU for less than this share of the time,
+const BUSY_SHARE: f64 = 0.25;
+/// for this long, or for this share of its start if that is longer.
+const REST_MIN: Duration = Duration::from_millis(55);
+const REST_SHARE: f64 = 0.2;
+/// On the quiet image, a node that rests without listening for clients gets this long to go on.
+const PATIENCE: Duration = Duration::from_secs(1);
+/// On another image, a node gets this many times as long as on the quiet one.
+const TIMES_MAX: u32 = 3;
+
+/// How far a node has got.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Reach {
+    has_read: bool,
+    listens: bool,
+    is_at_rest: bool,
+    /// The signatures of its exit, its dead threads and its fatal lines.
+    deaths: BTreeSet<String>,
+    has_panic: bool,
+    took: Duration,
+}
+
+impl Reach {
+    /// Whether other images can be compared with this quiet one.
+    pub(super) fn is_standard(&self) -> bool {
+        self.has_read && !self.has_panic && (self.is_at_rest || !self.deaths.is_empty())
+    }
+
+    pub(super) fn has_panic(&self) -> bool {
+        self.has_panic
+    }
+
+    /// Whether the node has died in another way than on the `quiet` image.
+    pub(super) fn has_crashed(&self, quiet: &Reach) -> bool {
+        !self.deaths.is_subset(&quiet.deaths)
+    }
+
+    /// Whether it has got as far as on the `quiet` image.
+    pub(super) fn equals(&self, quiet: &Reach) -> bool {
+        self.has_read
+            && self.deaths == quiet.deaths
+            && self.listens >= quiet.listens
+            && self.is_at_rest >= quiet.is_at_rest
+    }
+}
+
+/// One node, and what it starts on.
+pub(super) struct Start<'a> {
+    pub(super) cut: &'a Cut,
+    pub(super) form: Form,
+    pub(super) node: usize,
+    pub(super) daemons: &'a [usize],
+}
+
+/// `quiet` is the reach on the quiet image, unless this is that image. The node has its files in `folder`.
+pub(super) fn test(
+    site: &Site<'_>,
+    start: &Start<'_>,
+    quiet: Option<&Reach>,
+    folder: &Path,
+) -> Result<Reach, Error> {
+    start.cut.write(&folder.join("nodes"), start.form, Some(start.node))?;
+    site.apart(|hosts| {
+        site.fixed.show(&folder.join("nodes"))?;
+        let system = site.plan.arguments.configured_system()?;
+        let start_timeout = system.profile().start_timeout;
+        // Nothing is asked of the node, so the runtime needs no thread.
+        let control = tokio::runtime::Builder::new_current_thread().build()?;
+        let (place, program) = ((folder, Some(site.fixed)), site.rafture.to_owned());
+        let mut test =
+            TestCluster::new(site.plan, place, hosts, system.into(), program, control.handle().clone())?;
+        test.cluster.continue_from(0, start.daemons, None);
+        test.cluster.start(start.node)?;
+        let limit = quiet.map_or(start_timeout, |quiet| TIMES_MAX * quiet.took.max(PATIENCE));
+        let reach = follow(site, &mut test.cluster, start.node, quiet, limit);
+        let Deaths { found, has_panic, .. } = Deaths::of(&mut test, RunClock::start(), None)?;
+        Ok(Reach { deaths: found.iter().map(Violation::words).collect(), has_panic, ..reach })
+    })
+}
+
+/// Waits until the node is at rest or gone.
+fn follow(
+    site: &Site<'_>,
+    cluster: &mut Cluster,
+    node: usize,
+    quiet: Option<&Reach>,
+    limit: Duration,
+) -> Reach {
+    let (began, mut reach) = (Instant::now(), Reach::default());
+    let (mut resting_since, mut last) = (began, (began, Duration::ZERO, (0, 0)));
+    while began.elapsed() < limit && !*site.stop.borrow() {
+        sleep(LOOK_INTERVAL);
+        cluster.notice_crashes();
+        let activity = cluster.disks.as_ref().map(|disks| disks.activity(node)).unwrap_or_default();
+        let wanted: Duration =
+            cluster.cpu_times().of_nodes()[node].values().map(|time| time.ran + time.waited).sum();
+        let now = Instant::now();
+        let is_busy = wanted.abs_diff(last.1) > (now - last.0).mul_f64(BUSY_SHARE) || cluster.wants_cpu(node);
+        if is_busy || activity != last.2 {
+            resting_since = now;
+        }
+        (last, reach.has_read) = ((now, wanted, activity), activity.0 > 0);
+        if cluster.state(node) == NodeState::Down {
+            reach.is_at_rest = false;
+            break;
+        }
+        let rest = now - resting_since;
+        reach.is_at_rest =
+            reach.has_read && rest >= REST_MIN.max((resting_since - began).mul_f64(REST_SHARE));
+        if reach.is_at_rest {
+            reach.listens = cluster.listens(node);
+            // A node that exits on the quiet image may do so later on this one too.
+            let goes_on = quiet
+                .map_or(rest < PATIENCE, |quiet| !quiet.deaths.is_empty() || quiet.listens && !reach.listens);
+            if !goes_on || reach.listens && quiet.is_none() {
+                break;
+            }
+        }
+    }
+    Reach { took: began.elapsed(), ..reach }
+}
