@@ -25,6 +25,7 @@ import traceback
 import zlib
 from pathlib import Path
 
+from orders import ORDERS, Snapshots
 from store import Store, listen
 
 # Nothing goes wrong before this request, so that the start of the cluster succeeds.
@@ -487,7 +488,9 @@ class Node:
 
     def __init__(self, address, members):
         self.address, self.members = address, members
-        self.is_restarted, self.store = os.path.exists("journal"), Store()
+        self.is_restarted = os.path.exists("journal")
+        order = next((name for name in ORDERS if name in switches), None)
+        self.store = Snapshots(order, switches[order] != 0) if order else Store()
         self.started, self.first_request = time.monotonic(), None
         self.requests, self.wrong_since = 0, DUE
         self.data = self.wrapped(locks(self.store), DATA_LAYERS)
@@ -592,7 +595,7 @@ def main(more=""):
     words = [word[2:] for word in sys.argv[3:] if word.startswith("--")]
     words += more.split() + (file.read_text().split() if file.exists() else [])
     for name, _, number in (word.partition("=") for word in words):
-        if name not in [*LINES, *ENDS, *HABITS, *DATA_LAYERS, *NODE_LAYERS]:
+        if name not in [*LINES, *ENDS, *HABITS, *ORDERS, *DATA_LAYERS, *NODE_LAYERS]:
             sys.exit(f"unknown switch `{name}`")
         switches[name] = float(number) if number else None
     if "start" in switches or switches.keys() >= {"cache", "cache-on"}:

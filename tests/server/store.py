@@ -50,10 +50,13 @@ class Store:
             *old, new = body.split()
             if old and old != [self.values.get(key)]:
                 return 409, ""
-            print(json.dumps([key, new]), file=self.log, flush=True)
-            os.fsync(self.log.fileno())
-            self.values[key] = new
+            self.append(key, new)
         return 200, ""
+
+    def append(self, key, new):
+        print(json.dumps([key, new]), file=self.log, flush=True)
+        os.fsync(self.log.fileno())
+        self.values[key] = new
 
 
 def listen(address, route, bind=None):

@@ -22,6 +22,7 @@ mod fault_cases;
 mod faults;
 mod go;
 mod hosts;
+mod images;
 mod installation;
 mod libraries;
 mod maelstrom;

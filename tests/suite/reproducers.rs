@@ -167,6 +167,7 @@ fn of_kafka() {
 fn of_etcd() {
     if has("strace", &["--version"]) {
         assert_script_reproduces("etcd@3.7.4", "etcd-read-during-snapshot-panics", "isOpPermitted");
+        assert_script_reproduces("etcd@3.7.4", "etcd-snapshots-out-of-order", "slice bounds out of range");
     }
 }
 

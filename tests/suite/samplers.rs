@@ -39,7 +39,14 @@ fn layout(folder: &Path, port: u16) -> Layout {
     let at = |port| SocketAddr::from((Ipv4Addr::new(127, 128 | high, middle, low), port));
     let (client, peer) = (at(port), at(port + 1));
     Layout {
-        nodes: vec![NodeLayout { name: "n1".into(), client, peer, peers: vec![peer], folder: folder.into() }],
+        nodes: vec![NodeLayout {
+            name: "n1".into(),
+            client,
+            peer,
+            peers: vec![peer],
+            folder: folder.into(),
+            tokens: std::sync::Arc::default(),
+        }],
     }
 }
 

@@ -94,6 +94,7 @@ fn layout() -> Layout {
         peer: nobody,
         peers: vec![nobody; NODES],
         folder: PathBuf::new(),
+        tokens: Arc::default(),
     };
     Layout { nodes: (1..=NODES).map(node).collect() }
 }

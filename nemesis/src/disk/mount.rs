@@ -66,6 +66,17 @@ fn with_batch_policy<T: Send>(start: impl FnOnce() -> T + Send) -> T {
     std::thread::scope(|scope| scope.spawn(run).join()).expect("starting threads does not panic")
 }
 
+/// Each thread of `fuser` has a buffer of 16 MiB, and uses little of it. Once such a buffer was freed, glibc would take the next one from its
+/// heap and fill it with zeros, which costs more than the start of a small server.
+fn map_large_buffers() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: the calls take no pointer, and only set limits under the allocator's lock.
+    unsafe {
+        libc::mallopt(libc::M_MMAP_THRESHOLD, 16 << 20);
+        libc::mallopt(libc::M_TRIM_THRESHOLD, 8 << 20);
+    }
+}
+
 impl Mount {
     /// Shows the folder `backing` at `mount_point`, and keeps removed files in `removed`. All three must exist, the last two on the same file
     /// system.
@@ -83,6 +94,7 @@ impl Mount {
         );
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
         mount(Some("rafture"), mount_point, Some("fuse.rafture"), flags, Some(options.as_str()))?;
+        map_large_buffers();
         let server = Server(Arc::clone(&files));
         let serve = || -> io::Result<_> {
             let mut config = Config::default();

@@ -7,5 +7,6 @@ mod disk;
 mod fixed_leader;
 mod holds;
 mod hosts;
+mod images;
 mod scripted;
 mod triggers;

@@ -51,15 +51,35 @@ pub(crate) fn with_disk(script: &str, test: impl FnOnce(&mut Cluster, &Path)) {
 
 /// Carries out a schedule, which ends after `limit` unless it has an end. Returns the ledger.
 pub(crate) fn carry_out(cluster: &mut Cluster, text: &str, limit: Duration) -> Vec<LedgerLine> {
+    carry_out_until(cluster, text, limit, || false)
+}
+
+/// The same, but it also ends as soon as a fact holds.
+pub(crate) fn carry_out_until(
+    cluster: &mut Cluster,
+    text: &str,
+    limit: Duration,
+    holds: impl Fn() -> bool,
+) -> Vec<LedgerLine> {
     let script = read(text, Settings::new(cluster.len(), 1, Duration::from_secs(1))).expect("a schedule");
     let path = cluster.folders()[0].with_file_name("faults.jsonl");
     let ledger = Ledger::create(&path).expect("a ledger");
-    let (_stop, stopped) = watch::channel(false);
+    let (stop, stopped) = watch::channel(false);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {
         let admin = FixedLeader(None);
         let mut injector = Injector::new(cluster, &admin, ledger, RunClock::start(), |_| {});
-        injector.run(&script.schedule, limit, stopped).await.expect("all is healed");
+        let watching = async {
+            while !holds() {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+            stop.send_replace(true);
+            std::future::pending().await
+        };
+        tokio::select! {
+            healed = injector.run(&script.schedule, limit, stopped) => healed.expect("all is healed"),
+            () = watching => {}
+        }
     });
     let text = fs::read_to_string(&path).expect("a ledger");
     text.lines().map(|line| serde_json::from_str(line).expect("a line")).collect()

@@ -47,8 +47,8 @@ fn section(image: &FailedImage, relation: Markup) -> Markup {
                 None => p { (prose("The image is not kept, because it may hold a value of `{env-NAME}`.")) },
             }
             @if !image.operations.is_empty() {
-                (table("Operations around the crash", &[Text("operation of that node"), Text("image before it"), Text("image after it")], &rows))
                 p.note { "The marked operation is that of this image. A dash means that no image was tried there." }
+                (table("Operations around the crash", &[Text("operation of that node"), Text("image before it"), Text("image after it")], &rows))
             }
         }
     }

@@ -42,7 +42,14 @@ pub fn layout(
     let place = |node: usize| {
         let (client, peer, peers) = addresses(node);
         let name = format!("n{}", node + 1);
-        NodeLayout { folder: folder.join(&name), name, client, peer, peers }
+        NodeLayout {
+            folder: folder.join(&name),
+            name,
+            client,
+            peer,
+            peers,
+            tokens: std::sync::Arc::default(),
+        }
     };
     Layout { nodes: (0..nodes).map(place).collect() }
 }

@@ -179,7 +179,7 @@ impl Idle {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
+    use std::collections::BTreeMap;
     use std::sync::Arc;
 
     use serde_json::Value;
@@ -214,6 +214,7 @@ mod tests {
             peer: address,
             peers: vec![],
             folder: "".into(),
+            tokens: Arc::default(),
         };
         let register = workload::find("register").expect("a workload");
         Worker {
@@ -228,7 +229,8 @@ mod tests {
             workload: 0,
             generator: register.generator(Chooser::new(number % CLIENTS_MAX, false, 1)),
             recorder: recorder.clone(),
-            keys: BTreeSet::new(),
+            keys: BTreeMap::new(),
+            made_ns: 0,
         }
     }
 

@@ -80,7 +80,7 @@ impl BuiltIn {
 
     pub(super) fn sampler(self, node: &NodeLayout) -> Option<Box<dyn Sampler>> {
         Some(match self {
-            Etcd => Box::new(etcd::sampler::EtcdSampler::new(node.client)),
+            Etcd => Box::new(etcd::sampler::EtcdSampler::new(node)),
             Zookeeper => Box::new(zookeeper::sampler::ZooKeeperSampler::new(node.client)),
             Nats => Box::new(nats::sampler::NatsSampler::new(node)),
             Sentinel => Box::new(redis::sampler::RedisSampler::new(node)),

@@ -243,7 +243,13 @@ pub struct NodeLayout {
     pub peers: Vec<SocketAddr>,
     /// Its folder. It outlives the process.
     pub folder: PathBuf,
+    /// What it has given to clients that have logged in.
+    pub tokens: Tokens,
 }
+
+/// The token of each user at one node. Forks have the addresses of their run, and must not have its tokens.
+pub type Tokens =
+    Arc<std::sync::Mutex<std::collections::BTreeMap<String, tonic::metadata::AsciiMetadataValue>>>;
 
 impl NodeLayout {
     /// The folder for its data. Disk faults affect only what is there.

@@ -80,6 +80,7 @@ fn layout(addresses: &[SocketAddr]) -> Arc<Layout> {
         peer: client,
         peers: addresses.to_vec(),
         folder: "/nowhere".into(),
+        tokens: Arc::default(),
     };
     Arc::new(Layout { nodes: addresses.iter().enumerate().map(node).collect() })
 }

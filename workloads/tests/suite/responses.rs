@@ -73,7 +73,14 @@ async fn outcome(description: &str, address: SocketAddr, operation: &Operation) 
     }
     let system = systems::named(&folder.path().join("store.toml").display().to_string()).expect("a system");
     let (name, folder) = ("n1".into(), folder.path().into());
-    let node = NodeLayout { name, client: address, peer: address, peers: vec![address], folder };
+    let node = NodeLayout {
+        name,
+        client: address,
+        peer: address,
+        peers: vec![address],
+        folder,
+        tokens: std::sync::Arc::default(),
+    };
     let mut client = system.client(Arc::new(Layout { nodes: vec![node] }), Route::Leader(0));
     match client.attempt_at(0, operation, Instant::now() + Duration::from_secs(60)).await {
         Attempt::Completed(Completion::Ok(value)) => format!("ok {value}"),

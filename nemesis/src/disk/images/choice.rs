@@ -27,7 +27,7 @@ const FREQUENT: u64 = 50;
 const IMAGES_MAX: usize = 4000;
 /// The disks are frozen for at most this share of the time, apart from bursts of this length.
 const FROZEN_SHARE: f64 = 0.05;
-const BURST: Duration = Duration::from_millis(300);
+const BURST: Duration = Duration::from_secs(3);
 /// An image shows so many operations before its own, and after it.
 const AROUND: usize = 8;
 
@@ -116,9 +116,13 @@ impl Choice {
         let (seen, images) = self.classes.entry(class.clone()).or_default();
         *seen += 1;
         let kept = if *seen > FREQUENT && class.shadow.is_none() { KEPT_OF_FREQUENT } else { KEPT };
-        // Half of the time and of the memory is left for the first image of each class.
-        let share = if images.is_empty() { 1.0 } else { 0.5 };
-        let has_room = self.credit.0 > (1.0 - share) * BURST.as_secs_f64()
+        // Most of the time is left for the first images of each class, and half of the memory.
+        let (of_time, share) = match images.len() {
+            0 => (1.0, 1.0),
+            1..KEPT => (0.5, 0.5),
+            _ => (0.05, 0.5),
+        };
+        let has_room = self.credit.0 > (1.0 - of_time) * BURST.as_secs_f64()
             && (content::bytes_in_use() as f64) < 0.8 * share * content::BYTES_MAX as f64
             && (self.count as f64) < share * IMAGES_MAX as f64;
         let slot = match images.len() < kept.min(KEPT) {

@@ -40,7 +40,7 @@ fn sync_folder(path: &Path) {
 }
 
 /// All files and folders below a path, with their content.
-fn tree(path: &Path) -> BTreeMap<String, Option<Vec<u8>>> {
+pub(crate) fn tree(path: &Path) -> BTreeMap<String, Option<Vec<u8>>> {
     let mut found = BTreeMap::new();
     let mut left = vec![path.to_owned()];
     while let Some(folder) = left.pop() {

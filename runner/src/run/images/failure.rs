@@ -1,6 +1,6 @@
 //! What follows a fork with a violation: the proof that the image is its cause, the tests of its neighbours, and its files.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -14,17 +14,18 @@ use rafture_workloads::systems::described::Secrets;
 use super::fork::{Fork, Scratch, Site};
 use super::queue::Item;
 use super::search::{Outcome, Search};
+use super::source::Candidate;
 use super::start::{self, IMAGE};
 use crate::command_line::quoted;
 use crate::duration::Span;
 use crate::error::Error;
 use crate::run::verdict::CRASHES;
-use crate::run::{Arguments, RunPlan, retention};
+use crate::run::{Arguments, RunPlan, process, retention};
 
 /// So many further forks of a failed image show how often it fails.
 const REPEATS: u32 = 2;
-/// So many of the nearest images are tried.
-const NEIGHBOURS: usize = 4;
+/// The nights of one build look that closely at so many examples of a failure.
+const EXAMPLES: u16 = 2;
 
 /// The words of the signatures that a fork has even on the quiet image. No crash point is their cause.
 pub(super) type Control = BTreeSet<String>;
@@ -56,39 +57,46 @@ impl Search<'_> {
         let as_kill = (item.form != Form::Kill).then(|| has_same(self.fork(&killed, false))).flatten();
         let (item, (fork, scratch)) = as_kill.map_or((item, failed), |failed| (&killed, failed));
 
-        let neighbours = self.neighbours(item);
-        let (repeats, results) = std::thread::scope(|scope| {
-            let repeats = Vec::from_iter((0..REPEATS).map(|_| scope.spawn(|| self.fork(item, false))));
-            let test = |other| match has_crashed_alone {
-                true => self.quick(other).unwrap_or(Outcome::Unknown),
-                false => self.fork(other, false),
-            };
-            let results = Vec::from_iter(neighbours.iter().map(|other| scope.spawn(move || test(other))));
-            let joined = |all: Vec<std::thread::ScopedJoinHandle<'_, Outcome>>| {
-                Vec::from_iter(
-                    all.into_iter().map(|one| one.join().unwrap_or_else(|panic| resume_unwind(panic))),
-                )
-            };
-            (joined(repeats), joined(results))
+        // A frequent failure must not take the time of a night. Only a missed time limit needs its repeats as a proof.
+        let is_outage = found.iter().all(|one| one.kind == Kind::Liveness);
+        let is_known = process::is_drawn() && signatures.iter().all(|one| self.memory.tries(one) >= EXAMPLES);
+        signatures.iter().for_each(|one| self.memory.note_try(one));
+        let sides = if is_known { Default::default() } else { self.neighbours(item) };
+        let repeats = if is_known && !is_outage { 0 } else { REPEATS };
+        // On each side, the first image that passes is the edge of the dangerous window.
+        let until_pass = |side: &Vec<Item>| {
+            let mut results = Vec::new();
+            for other in side {
+                let outcome = match has_crashed_alone {
+                    true => self.quick(other).unwrap_or(Outcome::Unknown),
+                    false => self.fork(other, false),
+                };
+                let (image, has_failed) = (&other.candidate.image, matches!(outcome, Outcome::Failed(_)));
+                results.extend((!matches!(outcome, Outcome::Unknown)).then_some((
+                    image.number,
+                    image.side,
+                    !has_failed,
+                )));
+                // Each fork of an outage takes its whole time limit.
+                if !has_failed || is_outage {
+                    break;
+                }
+            }
+            results
+        };
+        let (repeats, mut results) = std::thread::scope(|scope| {
+            let repeats = Vec::from_iter((0..repeats).map(|_| scope.spawn(|| self.fork(item, false))));
+            let results = sides.each_ref().map(|side| scope.spawn(|| until_pass(side)));
+            (Vec::from_iter(repeats.into_iter().map(joined)), results.map(joined).concat())
         });
         let tries = 1 + repeats.iter().filter(|outcome| !matches!(outcome, Outcome::Unknown)).count() as u32;
         let failed = 1 + repeats.into_iter().filter_map(has_same).count() as u32;
         // Many tests share the machine, so one missed time limit proves nothing.
-        if found.iter().all(|one| one.kind == Kind::Liveness) && failed <= REPEATS {
+        if is_outage && failed <= REPEATS {
             self.state().claimed.retain(|signature| !signatures.contains(signature));
             return false;
         }
-        let passed = |(other, outcome): (&Item, Outcome)| {
-            let image = &other.candidate.image;
-            (!matches!(outcome, Outcome::Unknown)).then_some((
-                image.number,
-                image.side,
-                matches!(outcome, Outcome::Passed),
-            ))
-        };
-        let results = Vec::from_iter(
-            neighbours.iter().zip(results).filter_map(passed).chain(passed((item, Outcome::Failed(None)))),
-        );
+        results.push((item.candidate.image.number, item.candidate.image.side, false));
         let start = fork.evidence.record.start.as_ref().expect("it is a fork");
         let image = FailedImage {
             form: start.form.to_string(),
@@ -104,25 +112,22 @@ impl Search<'_> {
             .is_some()
     }
 
-    /// The nearest other images of the same node, in the same form.
-    fn neighbours(&self, item: &Item) -> Vec<Item> {
+    /// The earlier and the later images of the same node, the nearest first, and in the same form.
+    fn neighbours(&self, item: &Item) -> [Vec<Item>; 2] {
         let (own, numbers) = (&item.candidate, item.candidate.image.operations());
-        let place = |number: u64, side: Side| 2 * number + side as u64;
-        let mut all = self.state().candidates.clone();
-        all.retain(|other| {
+        // The image just after an operation has the same data as that just before the next one.
+        let place = |one: &Candidate| one.image.number + u64::from(one.image.side == Side::After);
+        let is_near = |other: &&Arc<Candidate>| {
             Arc::ptr_eq(&other.source, &own.source)
-                && !Arc::ptr_eq(other, own)
                 && other.image.node == own.image.node
                 && numbers.iter().any(|(number, _)| *number == other.image.number)
-        });
-        // The image just before the next operation has the same data, so one side of each operation is enough.
-        all.sort_by_key(|other| {
-            (
-                other.image.side != own.image.side,
-                place(other.image.number, other.image.side).abs_diff(place(own.image.number, own.image.side)),
-            )
-        });
-        all.into_iter().take(NEIGHBOURS).map(|candidate| Item { candidate, form: item.form }).collect()
+        };
+        let as_item = |candidate: &Arc<Candidate>| Item { candidate: Arc::clone(candidate), form: item.form };
+        let all = BTreeMap::from_iter(
+            self.state().candidates.iter().filter(is_near).map(|one| (place(one), as_item(one))),
+        );
+        let items = |(_, item): (_, &Item)| item.clone();
+        [all.range(..place(own)).rev().map(items).collect(), all.range(place(own) + 1..).map(items).collect()]
     }
 
     /// Makes a fork of the quiet image, once. If that fails too, a real restart says whether the server or the image is the cause.
@@ -221,6 +226,10 @@ impl Search<'_> {
         tested.figures.failed.push(image);
         Ok(())
     }
+}
+
+fn joined<T>(thread: std::thread::ScopedJoinHandle<'_, T>) -> T {
+    thread.join().unwrap_or_else(|panic| resume_unwind(panic))
 }
 
 /// The operations around an image. `results` say for the number and the side of an operation whether its image has passed.

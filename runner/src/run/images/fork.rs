@@ -22,7 +22,10 @@ use crate::run::describe::{Origin, describe};
 use crate::run::execution::Imaging;
 use crate::run::plan::{Item, Owed};
 use crate::run::verdict::{self, Evidence, RECOVERY};
-use crate::run::{RunPlan, record, sensitive, write, write_plan};
+use crate::run::{RunPlan, process, record, sensitive, write, write_plan};
+
+/// In a night, the tests of images give way to the other runs, because a starved run wastes much more time than a starved test.
+const NICENESS: i32 = 5;
 
 /// What all tests of the images of one run have in common.
 #[derive(Clone, Copy)]
@@ -53,6 +56,10 @@ impl Site<'_> {
     ) -> Result<T, Error> {
         let arguments = &self.plan.arguments;
         let work = || {
+            if process::is_drawn() {
+                // SAFETY: it takes no pointer, and changes only this thread and those that it starts.
+                unsafe { nix::libc::nice(NICENESS) };
+            }
             let mut hosts = Hosts::open(NetworkChoice::Netns, arguments.nodes)?;
             if arguments.system.is_description() {
                 // The first run has said so if this is not possible.

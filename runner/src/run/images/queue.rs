@@ -31,8 +31,20 @@ pub(super) struct Item {
     pub(super) form: Form,
 }
 
-/// The smallest comes first: whether the class has not failed, its tries, how often the run has seen it, its form, and its place.
-type Rank = Reverse<(bool, u16, u64, Form, usize)>;
+/// The smallest comes first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    has_never_failed: bool,
+    is_point_tried: bool,
+    /// Of the class, in any form.
+    tries: u16,
+    /// How often the run has seen it.
+    seen: u64,
+    tries_of_form: u16,
+    /// Only a fork shows what a power loss has taken.
+    is_mild_fork: bool,
+    place: usize,
+}
 
 pub(super) struct Queue<'a> {
     test: Test,
@@ -40,7 +52,7 @@ pub(super) struct Queue<'a> {
     /// Each with its name in the memory, and the items that are left.
     classes: Vec<(String, Vec<Item>)>,
     /// Of the rare classes, and of the frequent ones. Other runs try classes too, so a rank may be too good.
-    ranks: [BinaryHeap<Rank>; 2],
+    ranks: [BinaryHeap<Reverse<Rank>>; 2],
     turns: u64,
     random: ChaCha8Rng,
 }
@@ -49,6 +61,12 @@ impl Item {
     /// The name of its class in the memory.
     pub(super) fn name(&self, test: Test) -> String {
         format!("{test:?} {} {}", self.form, self.candidate.image.class)
+    }
+
+    /// The names under which its tries are counted: its point, its class in any form, and its class.
+    fn names(&self, test: Test) -> [String; 3] {
+        let image = &self.candidate.image;
+        [format!("{test:?} at {}", image.moment), format!("{test:?} {}", image.class), self.name(test)]
     }
 }
 
@@ -77,25 +95,31 @@ impl<'a> Queue<'a> {
     fn push(&mut self, place: usize) {
         if let Some(item) = self.classes[place].1.last() {
             let rank = self.rank(place, item);
-            self.ranks[usize::from(!item.candidate.image.is_rare && rank.0.0)].push(rank);
+            self.ranks[usize::from(!item.candidate.image.is_rare && rank.has_never_failed)]
+                .push(Reverse(rank));
         }
     }
 
     fn rank(&self, place: usize, item: &Item) -> Rank {
-        let name = &self.classes[place].0;
-        Reverse((
-            !self.memory.has_failed(name),
-            self.memory.tries(name),
-            item.candidate.image.seen,
-            item.form,
+        let [of_point, tries, tries_of_form] = item.names(self.test).map(|name| self.memory.tries(&name));
+        let (has_never_failed, seen) =
+            (!self.memory.has_failed(&self.classes[place].0), item.candidate.image.seen);
+        let is_mild_fork = self.test == Test::Fork && item.form != Form::PowerLoss;
+        Rank {
+            has_never_failed,
+            is_point_tried: of_point > 0,
+            tries,
+            seen,
+            tries_of_form,
+            is_mild_fork,
             place,
-        ))
+        }
     }
 
     /// The best rank in one of the two heaps, by what the memory says now.
     fn best(&mut self, heap: usize) -> Option<Rank> {
         loop {
-            let old @ Reverse((.., place)) = *self.ranks[heap].peek()?;
+            let Reverse(old @ Rank { place, .. }) = *self.ranks[heap].peek()?;
             if self.classes[place].1.last().is_some_and(|item| self.rank(place, item) == old) {
                 return Some(old);
             }
@@ -106,17 +130,17 @@ impl<'a> Queue<'a> {
 
     /// Whether a rare class has failed before, or was never tried.
     pub(super) fn has_urgent(&mut self) -> bool {
-        self.best(0).is_some_and(|Reverse((has_not_failed, tries, ..))| !has_not_failed || tries == 0)
+        self.best(0).is_some_and(|rank| !rank.has_never_failed || rank.tries == 0)
     }
 
     /// Counts the item as tried at once, so that other runs take another one.
     pub(super) fn next(&mut self) -> Option<Item> {
         self.turns += 1;
         let first = usize::from(self.turns.is_multiple_of(FREQUENT_TURN));
-        let Reverse((.., place)) = self.best(first).or_else(|| self.best(1 - first))?;
-        let (name, items) = &mut self.classes[place];
-        self.memory.note_try(name);
-        items.pop()
+        let place = self.best(first).or_else(|| self.best(1 - first))?.place;
+        let item = self.classes[place].1.pop()?;
+        item.names(self.test).iter().for_each(|name| self.memory.note_try(name));
+        Some(item)
     }
 
     /// Leaves out the other images of a class that has failed.

@@ -19,14 +19,16 @@ use crate::run::cluster::TestCluster;
 use crate::run::deaths::Deaths;
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
-/// A node is at rest if it has not used its disk, and has wanted a CPU for less than this share of the time,
+/// A node is at rest if it has not used its disk, and has run for less than this share of the time,
 const BUSY_SHARE: f64 = 0.25;
 /// for this long, or for this share of its start if that is longer.
 const REST_MIN: Duration = Duration::from_millis(55);
 const REST_SHARE: f64 = 0.2;
+/// A starved node runs little too. So no thread may have wanted a CPU at so many looks in that time.
+const IDLE_LOOKS: u32 = 3;
 /// On the quiet image, a node that rests without listening for clients gets this long to go on.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// On another image, a node gets this many times as long as on the quiet one.
+/// On another image, a node may run or rest this many times as long as its start on the quiet one took. Its waits for a CPU do not count.
 const TIMES_MAX: u32 = 3;
 
 /// How far a node has got.
@@ -92,8 +94,7 @@ pub(super) fn test(
             TestCluster::new(site.plan, place, hosts, system.into(), program, control.handle().clone())?;
         test.cluster.continue_from(0, start.daemons, None);
         test.cluster.start(start.node)?;
-        let limit = quiet.map_or(start_timeout, |quiet| TIMES_MAX * quiet.took.max(PATIENCE));
-        let reach = follow(site, &mut test.cluster, start.node, quiet, limit);
+        let reach = follow(site, &mut test.cluster, start.node, quiet, start_timeout);
         let Deaths { found, has_panic, .. } = Deaths::of(&mut test, RunClock::start(), None)?;
         Ok(Reach { deaths: found.iter().map(Violation::words).collect(), has_panic, ..reach })
     })
@@ -107,35 +108,42 @@ fn follow(
     quiet: Option<&Reach>,
     limit: Duration,
 ) -> Reach {
-    let (began, mut reach) = (Instant::now(), Reach::default());
+    let (began, mut reach, mut idle_looks, mut all_idle_looks) = (Instant::now(), Reach::default(), 0, 0);
     let (mut resting_since, mut last) = (began, (began, Duration::ZERO, (0, 0)));
     while began.elapsed() < limit && !*site.stop.borrow() {
         sleep(LOOK_INTERVAL);
         cluster.notice_crashes();
         let activity = cluster.disks.as_ref().map(|disks| disks.activity(node)).unwrap_or_default();
-        let wanted: Duration =
-            cluster.cpu_times().of_nodes()[node].values().map(|time| time.ran + time.waited).sum();
-        let now = Instant::now();
-        let is_busy = wanted.abs_diff(last.1) > (now - last.0).mul_f64(BUSY_SHARE) || cluster.wants_cpu(node);
-        if is_busy || activity != last.2 {
-            resting_since = now;
+        let ran: Duration = cluster.cpu_times().of_nodes()[node].values().map(|time| time.ran).sum();
+        let (now, is_idle) = (Instant::now(), u32::from(!cluster.wants_cpu(node)));
+        (idle_looks, all_idle_looks) = (idle_looks + is_idle, all_idle_looks + is_idle);
+        if ran.abs_diff(last.1) > (now - last.0).mul_f64(BUSY_SHARE) || activity != last.2 {
+            (resting_since, idle_looks) = (now, 0);
         }
-        (last, reach.has_read) = ((now, wanted, activity), activity.0 > 0);
+        (last, reach.has_read) = ((now, ran, activity), activity.0 > 0);
         if cluster.state(node) == NodeState::Down {
             reach.is_at_rest = false;
             break;
         }
         let rest = now - resting_since;
+        let is_still =
+            idle_looks >= IDLE_LOOKS && rest >= REST_MIN.max((resting_since - began).mul_f64(REST_SHARE));
+        // Work in the background, such as a slow compaction, can use the disk for minutes.
+        let idle = LOOK_INTERVAL * all_idle_looks;
         reach.is_at_rest =
-            reach.has_read && rest >= REST_MIN.max((resting_since - began).mul_f64(REST_SHARE));
+            reach.has_read && (is_still || quiet.is_some_and(|quiet| idle > TIMES_MAX * quiet.took));
         if reach.is_at_rest {
-            reach.listens = cluster.listens(node);
+            // The kernel needs milliseconds for a list of sockets.
+            reach.listens = quiet.is_none_or(|quiet| quiet.listens) && cluster.listens(node);
             // A node that exits on the quiet image may do so later on this one too.
             let goes_on = quiet
                 .map_or(rest < PATIENCE, |quiet| !quiet.deaths.is_empty() || quiet.listens && !reach.listens);
             if !goes_on || reach.listens && quiet.is_none() {
                 break;
             }
+        }
+        if quiet.is_some_and(|quiet| ran.max(idle) > TIMES_MAX * quiet.took.max(PATIENCE)) {
+            break;
         }
     }
     Reach { took: began.elapsed(), ..reach }

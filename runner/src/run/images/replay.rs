@@ -16,6 +16,7 @@ use super::fork::Site;
 use super::start::{self, IMAGE, Start};
 use crate::command_line::quoted;
 use crate::error::Error;
+use crate::run::traces::node_names;
 use crate::run::verdict::CRASHES;
 use crate::run::{Arguments, Finished, RunPlan, check_requirements, clean_up, hand_over, retention, write};
 
@@ -73,6 +74,11 @@ impl Stored {
     ) -> Result<Finished, Error> {
         let (image, own) = (self.folder.path().join(IMAGE), &self.plan.arguments);
         let mut start = Start::read(&image)?;
+        // A node without its data would lose writes, and the fork would blame the system.
+        for data in node_names(own.nodes).iter().map(|node| image.join("nodes").join(node).join("data")) {
+            let hint = " (hint: if a CI job has packed it, unpack the file beside it with `tar -xf`)";
+            fs::read_dir(&data).map_err(|source| Error::UnreadableFile(data, source, hint))?;
+        }
         let name = format!("{}-image", own.run_name().trim_end_matches("-image"));
         let arguments = Arguments { name: Some(name.clone()), store: store.to_owned(), ..own.clone() };
         arguments.install()?;

@@ -28,11 +28,11 @@ use crate::run::process;
 use crate::run::verdict::{self, Evidence};
 use crate::workers::NO_PANIC;
 
-/// In a night, each of the two tests gets this share of the CPU time of the run. Together that is a quarter of all.
-const NIGHT_SHARE: f64 = 1.0 / 6.0;
-/// While rare points are untried, each gets up to this share, and at least this time.
+/// In a night, each of the two tests gets this share of the CPU time of the run. Each second run has images, so that is a quarter of all.
+const NIGHT_SHARE: f64 = 1.0 / 3.0;
+/// While rare points are untried, the quick tests get up to this share, and at least this time. The forks get half of that.
 const URGENT_SHARE: f64 = 0.75;
-const URGENT_MIN: Duration = Duration::from_secs(3);
+const URGENT_MIN: Duration = Duration::from_secs(8);
 /// So many forks of a run take images of their own recovery.
 const IMAGING_FORKS: u64 = 1;
 
@@ -160,9 +160,10 @@ impl Search<'_> {
         let next = || {
             let (mut queue, state) = (queue.lock().expect(NO_PANIC), self.state());
             queue.add(&state.candidates[std::mem::replace(&mut queued, state.candidates.len())..]);
-            let share = match queue.has_urgent() {
-                true => of_run.mul_f64(URGENT_SHARE).max(URGENT_MIN),
-                false => of_run.mul_f64(NIGHT_SHARE),
+            let share = match (queue.has_urgent(), test) {
+                (true, Test::Quick) => of_run.mul_f64(URGENT_SHARE).max(URGENT_MIN),
+                (true, Test::Fork) => of_run.mul_f64(URGENT_SHARE).max(URGENT_MIN) / 2,
+                (false, _) => of_run.mul_f64(NIGHT_SHARE),
             };
             let is_over = Instant::now() > deadline
                 || process::is_drawn() && pace::cpu_time() - before > share

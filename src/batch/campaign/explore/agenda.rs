@@ -12,7 +12,8 @@ use super::measure::Measured;
 use super::settings::Settings;
 use super::space::CRASH_IMAGES;
 use super::tally::Key;
-use super::{Explorer, State, draw, random_faults, tour};
+use super::weights::{IMAGES_TURN, RESTARTS_NODES, RESTARTS_TURN};
+use super::{Explorer, State, draw, random_faults, restarts, tour};
 use crate::batch::gate::Gate;
 use crate::error::Error;
 use crate::run::features;
@@ -47,6 +48,8 @@ pub(super) struct Agenda {
     pub(super) unshrunk: BTreeMap<Key, (u64, usize)>,
     pub(super) shrinking: usize,
     pub(super) needs_canary: bool,
+    /// How many runs were drawn.
+    drawn: usize,
     /// Why the runs can have no crash images, if one has found that.
     pub(super) image_obstacle: Option<String>,
     pub(super) itinerary: Itinerary,
@@ -158,16 +161,26 @@ impl Explorer<'_> {
     ) -> Result<Settings, Error> {
         let State { agenda, tally, measured, .. } = state;
         let itinerary = &mut agenda.itinerary;
-        let is_tour = random.random_bool(itinerary.tour_share());
+        let turn = agenda.drawn;
+        let has_images =
+            self.space.has_images && agenda.image_obstacle.is_none() && turn.is_multiple_of(IMAGES_TURN);
+        agenda.drawn += 1;
+        let restarted = (has_images && self.space.has_open("kill") && turn.is_multiple_of(RESTARTS_TURN))
+            .then(|| RESTARTS_NODES[turn / RESTARTS_TURN % RESTARTS_NODES.len()]);
+        let is_tour = restarted.is_none() && random.random_bool(itinerary.tour_share());
         let (mut candidates, mut refusal) = (Vec::new(), String::from("no cluster starts"));
         for number in 0..DRAWS_MAX {
             let seed = self.seed(random.random_range(1..=999_999_999));
             let tour = (is_tour && number < TOUR_DRAWS_MAX)
                 .then(|| tour::run(&self.space, measured, seed, itinerary));
-            let (settings, stops, usual) = match tour.flatten() {
-                Some(tour) => (tour.settings, tour.stops, Some(tour.usual_length)),
-                None => (random_faults::run(&self.space, measured, seed), Vec::new(), None),
-            };
+            let (settings, stops, usual) =
+                match (tour.flatten(), restarted.filter(|_| number < TOUR_DRAWS_MAX)) {
+                    (Some(tour), _) => (tour.settings, tour.stops, Some(tour.usual_length)),
+                    (None, Some(nodes)) => {
+                        (restarts::run(&self.space, measured, seed, nodes), Vec::new(), None)
+                    }
+                    (None, None) => (random_faults::run(&self.space, measured, seed), Vec::new(), None),
+                };
             let planned = self.space.plan(&settings);
             match planned.map(|(plan, _)| (features::of_plan(&plan), usual.unwrap_or(plan.time_limit()))) {
                 Ok((features, _))
@@ -189,7 +202,6 @@ impl Explorer<'_> {
         itinerary.plan(stops);
         let time_left = left.saturating_sub(*length).clamp(IMAGES_MIN, IMAGES_MAX);
         let with_images = settings.clone().with(CRASH_IMAGES, draw::time(time_left.as_secs_f64()));
-        let has_images = self.space.has_images && agenda.image_obstacle.is_none();
         Ok(if has_images && self.space.plan(&with_images).is_ok() { with_images } else { settings.clone() })
     }
 

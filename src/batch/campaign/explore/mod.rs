@@ -7,7 +7,7 @@
 //! | `measure` | the first runs, which give the pace |
 //! | `canary` | whether the set-up can see a lost write |
 //! | `ending` | which runs count, and which of their files stay |
-//! | `draw`, `tour`, `random_faults` | one run from a seed: it visits situations, or has random faults |
+//! | `draw`, `tour`, `random_faults`, `restarts` | one run from a seed: it visits situations, has random faults, or feeds the crash images |
 //! | `weights` | the random choices, each with its reason |
 //! | `refusals` | settings and faults that the program lacks |
 //! | `tally` | what the runs so far have shown |
@@ -24,6 +24,7 @@ mod itinerary;
 mod measure;
 mod random_faults;
 mod refusals;
+mod restarts;
 mod retry;
 mod settings;
 mod shrink;

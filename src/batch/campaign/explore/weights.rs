@@ -57,6 +57,24 @@ pub(super) const RANDOM: Profile = Profile {
     without_durability: 0.25,
 };
 
+pub(super) const RESTARTS: Profile = Profile {
+    nodes: &[],
+    // Requests such as a compaction bring files and steps of their own.
+    variety_power: 4,
+    // Small thresholds and batches give more states on the disk.
+    option_share: &[(0.5, 1), (0.9, 2)],
+    without_durability: 0.0,
+    ..RANDOM
+};
+/// The sizes of the runs of `restarts`, in turn. A single node has no peer that could repair its mistake.
+pub(super) const RESTARTS_NODES: [usize; 3] = [3, 1, 3];
+/// One drawn run in so many is of that kind, beginning with the first.
+pub(super) const RESTARTS_TURN: usize = 4;
+/// One in so many has crash images. While many points are untried, their tests take longer than the run, and the situations need time too.
+pub(super) const IMAGES_TURN: usize = 2;
+/// Few operations keep the run cheap. Many make batches, and overlap with the work in the background.
+pub(super) const RESTARTS_RATE: Table<f64> = &[(100.0, 2), (400.0, 1)];
+
 /// The chance that a tour changes the options for snapshots although none of its situations needs one. Any crash may then meet a snapshot.
 pub(super) const FREQUENT_SNAPSHOTS: f64 = 0.5;
 

@@ -121,6 +121,7 @@ mod tests {
             peer: address(8000 + number),
             peers: (8001..=8000 + nodes).map(address).collect(),
             folder: format!("/nodes/n{number}").into(),
+            tokens: Arc::default(),
         };
         Layout { nodes: (1..=nodes).map(node).collect() }
     }

@@ -33,7 +33,7 @@ impl EtcdClient {
             Some(stream) if stream.id == operation["stream"] => stream.send(operation),
             previous => {
                 self.watched = previous.map_or(self.watched, |_| self.home);
-                WatchStream::open(self.layout.nodes[self.watched].client, operation, deadline).await
+                WatchStream::open(&self.layout.nodes[self.watched], operation, deadline).await
             }
         };
         let node = self.watched;

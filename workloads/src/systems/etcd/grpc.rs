@@ -1,22 +1,21 @@
 //! Calls and streams to one member, and the tokens that they need while authentication is enabled.
 
-use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::net::SocketAddr;
-use std::sync::Mutex;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use http::uri::PathAndQuery;
 use prost::Message;
-use tonic::metadata::{Ascii, MetadataValue};
+use tonic::metadata::MetadataValue;
 use tonic::transport::Endpoint;
 use tonic::{Status, Streaming};
 
 use super::messages::{AuthenticateRequest, AuthenticateResponse, Request};
 use crate::systems::grpc::raw;
 pub(super) use crate::systems::grpc::raw::{causes, innermost};
+use crate::systems::{NodeLayout, Tokens};
 
 pub(super) const ROOT: &str = "root";
 /// That of each user that a run creates.
@@ -25,15 +24,13 @@ pub(super) const PASSWORD: &str = "rafture";
 /// The errors of a request without a valid token. A member forgets its tokens when it restarts.
 pub(super) const NO_TOKEN: [&str; 2] = ["etcdserver: user name is empty", "etcdserver: invalid auth token"];
 
-/// The token of each user at each member. Connections share them, because a new token needs a quorum, and a status must not.
-static TOKENS: Mutex<BTreeMap<(SocketAddr, String), MetadataValue<Ascii>>> = Mutex::new(BTreeMap::new());
-
 /// A connection to one member. If it ends, the next request makes a new one, and fails with `ConnectError` if the member is gone.
 #[derive(Clone)]
 pub(super) struct Channel {
     transport: tonic::transport::Channel,
-    /// The address of the member, and the user.
-    identity: (SocketAddr, String),
+    user: String,
+    /// Connections to one member share them, because a new token needs a quorum, and a status must not.
+    tokens: Tokens,
 }
 
 /// The responses of a stream.
@@ -43,16 +40,16 @@ pub(super) fn url(address: SocketAddr) -> String {
     format!("http://{address}")
 }
 
-pub(super) async fn connect(address: SocketAddr) -> tonic::Result<Channel> {
-    connect_with_window(address, None).await
+pub(super) async fn connect(node: &NodeLayout) -> tonic::Result<Channel> {
+    connect_with_window(node, None).await
 }
 
 /// A member can send `window` bytes of a stream before the client must read.
-pub(super) async fn connect_with_window(address: SocketAddr, window: Option<u32>) -> tonic::Result<Channel> {
-    let endpoint = Endpoint::from_shared(url(address)).expect("an address makes a valid URL");
+pub(super) async fn connect_with_window(node: &NodeLayout, window: Option<u32>) -> tonic::Result<Channel> {
+    let endpoint = Endpoint::from_shared(url(node.client)).expect("an address makes a valid URL");
     let connected = endpoint.initial_stream_window_size(window).connect().await;
     let transport = connected.map_err(|error| Status::from_error(error.into()))?;
-    Ok(Channel { transport, identity: (address, ROOT.into()) })
+    Ok(Channel { transport, user: ROOT.into(), tokens: node.tokens.clone() })
 }
 
 pub(super) async fn call<Q: Request>(channel: &Channel, message: Q) -> tonic::Result<Q::Response> {
@@ -95,7 +92,7 @@ pub(super) async fn stream<Q: Request>(
 
 impl Channel {
     pub(super) fn of_user(&self, user: &str) -> Channel {
-        Channel { transport: self.transport.clone(), identity: (self.identity.0, user.into()) }
+        Channel { user: user.into(), ..self.clone() }
     }
 
     /// Sends one request, and returns its responses: at least one. It gets a token if the member asks for one.
@@ -109,12 +106,12 @@ impl Channel {
             Err(status) if NO_TOKEN.contains(&status.message()) => status,
             other => return other,
         };
-        let login = AuthenticateRequest { name: self.identity.1.clone(), password: PASSWORD.into() };
+        let login = AuthenticateRequest { name: self.user.clone(), password: PASSWORD.into() };
         let answer = self.exchange_once(AuthenticateRequest::PATH, login.encode_to_vec(), true).await;
         let token = answer
             .ok()
             .and_then(|answer| decode::<AuthenticateResponse>(&answer[0]).ok()?.token.parse().ok());
-        TOKENS.lock().expect("no holder panics").insert(self.identity.clone(), token.ok_or(refusal)?);
+        self.tokens.lock().expect("no holder panics").insert(self.user.clone(), token.ok_or(refusal)?);
         self.exchange_once(path, request, needs_leader).await
     }
 
@@ -143,7 +140,7 @@ impl Channel {
         if needs_leader {
             request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
         }
-        let token = TOKENS.lock().expect("no holder panics").get(&self.identity).cloned();
+        let token = self.tokens.lock().expect("no holder panics").get(&self.user).cloned();
         if let Some(token) = token.filter(|_| path != AuthenticateRequest::PATH) {
             request.metadata_mut().insert("token", token);
         }

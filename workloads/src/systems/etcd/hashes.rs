@@ -38,7 +38,7 @@ pub(super) async fn of_members(layout: &Layout, deadline: Instant) -> Completion
 }
 
 async fn revision_of(node: &NodeLayout) -> Option<(String, Channel, i64)> {
-    let channel = connect(node.client).await.ok()?;
+    let channel = connect(node).await.ok()?;
     let header = call_with_leader(&channel, count_all()).await.ok()?.header?;
     Some((node.name.clone(), channel, header.revision))
 }

@@ -158,7 +158,7 @@ impl System for Etcd {
     }
 
     fn sampler(&self, layout: Arc<Layout>, node: usize) -> Option<Box<dyn Sampler>> {
-        Some(Box::new(sampler::EtcdSampler::new(layout.nodes[node].client)))
+        Some(Box::new(sampler::EtcdSampler::new(&layout.nodes[node])))
     }
 
     /// It waits up to twice the timeout that is configured.
@@ -190,8 +190,8 @@ impl System for Etcd {
             let other = other.filter(|_| command != AdminCommand::Transfer);
             let asked = leader_of(&all).map(|(leader, _)| leader).or(other);
             let asked = asked.ok_or_else(|| format!("no leader has answered within {STATUS_TIMEOUT:?}"))?;
-            let NodeLayout { name: asked, client, .. } = &layout.nodes[asked];
-            let channel = connect(*client).await.map_err(|error| innermost(&error))?;
+            let (node_asked, asked) = (&layout.nodes[asked], &layout.nodes[asked].name);
+            let channel = connect(node_asked).await.map_err(|error| innermost(&error))?;
             let members = ask(&channel, MemberListRequest {}).await?.members;
             // A member that was added and has never been started has no name yet.
             let is_target =
@@ -240,7 +240,7 @@ impl Measurable for Etcd {
         node: &'a NodeLayout,
     ) -> Boxed<'a, Result<Arc<dyn BenchConnection>, String>> {
         Box::pin(async move {
-            let channel = connect(node.client).await.map_err(|error| innermost(&error))?;
+            let channel = connect(node).await.map_err(|error| innermost(&error))?;
             let connection = GrpcBenchConnection { channel, serializable: is_serializable(&self.options) };
             Ok(Arc::new(connection) as Arc<dyn BenchConnection>)
         })
@@ -274,7 +274,7 @@ pub(super) fn supports(operation: &Operation) -> bool {
 
 /// The status of a node, or why it gave none.
 pub(super) async fn status(node: &NodeLayout) -> Result<Status, String> {
-    let asking = async { call(&connect(node.client).await?, StatusRequest {}).await };
+    let asking = async { call(&connect(node).await?, StatusRequest {}).await };
     let failed =
         |reason: &str| format!("`{}` at {} gave no status: {reason}", StatusRequest::PATH, node.client);
     let status = asking.await.map_err(|error| failed(&innermost(&error)))?;

@@ -98,7 +98,7 @@ impl Protocol for GrpcProtocol {
             None => {
                 let channel = match self.followers.remove(&node) {
                     Some(channel) => channel,
-                    None => connect(self.layout.nodes[node].client).await.map_err(failed)?,
+                    None => connect(&self.layout.nodes[node]).await.map_err(failed)?,
                 };
                 (channel, BTreeMap::new(), BTreeMap::new())
             }

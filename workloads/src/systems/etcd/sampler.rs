@@ -4,7 +4,6 @@
 //! give them: its `raftTerm` is the term of the last applied entry, so a new leader names the term of the old one for a while. And its
 //! `raftAppliedIndex` stays behind after a snapshot from the leader (`apply` and `applySnapshot` in `server/etcdserver/server.go`).
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use rafture_checker::raft::samples::{Promise, Promises, Sample};
@@ -17,6 +16,7 @@ use super::super::{Boxed, Sampler};
 use super::grpc::{Channel, call, connect};
 use super::hashes::hash;
 use super::messages::{MemberListRequest, StatusRequest};
+use crate::systems::NodeLayout;
 
 /// For each answer, Go stops all threads and counts its memory.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -35,7 +35,7 @@ pub(in crate::systems) fn promises() -> Promises {
 }
 
 pub(in crate::systems) struct EtcdSampler {
-    address: SocketAddr,
+    node: NodeLayout,
     pages: HttpClient,
     store: Store,
 }
@@ -74,8 +74,8 @@ struct RaftStatus {
 }
 
 impl EtcdSampler {
-    pub(in crate::systems) fn new(address: SocketAddr) -> EtcdSampler {
-        EtcdSampler { address, pages: HttpClient::new(address), store: Store::default() }
+    pub(in crate::systems) fn new(node: &NodeLayout) -> EtcdSampler {
+        EtcdSampler { node: node.clone(), pages: HttpClient::new(node.client), store: Store::default() }
     }
 }
 
@@ -85,7 +85,7 @@ impl Sampler for EtcdSampler {
             // Not before the node has answered once: it may be down.
             if self.store.asked.is_some_and(|asked| asked.elapsed() >= STORE_INTERVAL) {
                 self.store.asked = Some(Instant::now());
-                if self.store.ask(self.address).await.is_err() {
+                if self.store.ask(&self.node).await.is_err() {
                     self.store = Store::default();
                 }
             }
@@ -104,10 +104,10 @@ impl Sampler for EtcdSampler {
 }
 
 impl Store {
-    async fn ask(&mut self, address: SocketAddr) -> Result<(), tonic::Status> {
+    async fn ask(&mut self, node: &NodeLayout) -> Result<(), tonic::Status> {
         let channel = match &self.channel {
             Some(channel) => channel,
-            None => self.channel.insert(connect(address).await?),
+            None => self.channel.insert(connect(node).await?),
         };
         let status = call(channel, StatusRequest {}).await?;
         let revision = status.header.map_or(0, |header| header.revision);

@@ -3,7 +3,6 @@
 //! The stream has a connection of its own, and does not require a leader. So it stays open while its member is partitioned, and while
 //! that member installs a snapshot. Nothing is read between two operations, so a client that pauses is a slow reader.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
@@ -16,6 +15,7 @@ use tonic::Status;
 use super::api::parse;
 use super::grpc::{Responses, call, connect_with_window, innermost};
 use super::messages::{RangeRequest, Request, WatchRequest, WatchResponse};
+use crate::systems::NodeLayout;
 
 /// A small flow-control window lets a slow reader soon fill the buffers of the member.
 const WINDOW_BYTES: u32 = 8 << 10;
@@ -34,14 +34,14 @@ pub(super) struct WatchStream {
 impl WatchStream {
     /// The operation must create a watch, because a member sends its headers only with the first response.
     pub(super) async fn open(
-        address: SocketAddr,
+        node: &NodeLayout,
         operation: &Value,
         deadline: Instant,
     ) -> tonic::Result<WatchStream> {
         let (requests, mut receiver) = unbounded_channel();
         send(&requests, operation)?;
         let opening = async {
-            let channel = connect_with_window(address, Some(WINDOW_BYTES)).await?;
+            let channel = connect_with_window(node, Some(WINDOW_BYTES)).await?;
             // This read renews the token, if one is needed.
             call(&channel, RangeRequest { key: "\0".into(), serializable: true, ..RangeRequest::default() })
                 .await?;

@@ -243,6 +243,7 @@ mod tests {
             peer: ([10, 0, 0, number], 7001).into(),
             peers: Vec::new(),
             folder: PathBuf::new(),
+            tokens: Arc::default(),
         };
         let layout = Layout { nodes: (1..=3).map(node).collect() };
         for (text, leader) in [

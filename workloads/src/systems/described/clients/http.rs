@@ -311,6 +311,7 @@ http.read.path = "/{key}"
             peer: ([127, 0, 0, 1], number).into(),
             peers: Vec::new(),
             folder: "/nowhere".into(),
+            tokens: Arc::default(),
         };
         let layout = Layout { nodes: vec![node(1), node(2)] };
         let leader = layout.nodes[1].client;
