@@ -262,7 +262,7 @@ impl Names {
                     steps.extend(replaced.as_ref().map(|kept| restore(kept, to)));
                 }
                 ChangeKind::Exchanged { one, other } => {
-                    steps.push(Reversal::Exchange(name(one), name(other)))
+                    steps.push(Reversal::Exchange(name(one), name(other)));
                 }
             }
         }

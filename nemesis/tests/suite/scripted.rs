@@ -74,7 +74,7 @@ pub(crate) fn carry_out_until(
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
             stop.send_replace(true);
-            std::future::pending().await
+            std::future::pending::<()>().await;
         };
         tokio::select! {
             healed = injector.run(&script.schedule, limit, stopped) => healed.expect("all is healed"),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::panic::resume_unwind;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rafture_nemesis::disk::images::{Form, Side};
 use rafture_reports::results::images::{DiskOperation, FOLDER, FailedImage};
@@ -36,7 +36,11 @@ impl Search<'_> {
         let mut found = failed.0.violations(&self.inherited);
         // A wrong answer always counts. A node that does not come back may also lack something that no image holds.
         let needs_control = |one: &Violation| matches!(one.kind, Kind::Crash | Kind::Liveness);
-        found.retain(|one| !needs_control(one) || !self.control().contains(&one.words()));
+        // A fork with a stuck node takes minutes, and so does each further one.
+        let length = failed.0.age();
+        let has_time = || Instant::now() + length < self.overtime && !*self.site.stop.borrow();
+        let may_control = has_time() || found.iter().all(needs_control);
+        found.retain(|one| !needs_control(one) || may_control && !self.control().contains(&one.words()));
         let signatures = BTreeSet::from_iter(found.iter().map(Violation::most_exact));
         {
             let claimed = &mut self.state().claimed;
@@ -54,7 +58,8 @@ impl Search<'_> {
         };
         // The report must not speak of a power loss if a kill is enough.
         let killed = Item { form: Form::Kill, ..item.clone() };
-        let as_kill = (item.form != Form::Kill).then(|| has_same(self.fork(&killed, false))).flatten();
+        let as_kill =
+            (item.form != Form::Kill && has_time()).then(|| has_same(self.fork(&killed, false))).flatten();
         let (item, (fork, scratch)) = as_kill.map_or((item, failed), |failed| (&killed, failed));
 
         // A frequent failure must not take the time of a night. Only a missed time limit needs its repeats as a proof.
@@ -62,11 +67,11 @@ impl Search<'_> {
         let is_known = process::is_drawn() && signatures.iter().all(|one| self.memory.tries(one) >= EXAMPLES);
         signatures.iter().for_each(|one| self.memory.note_try(one));
         let sides = if is_known { Default::default() } else { self.neighbours(item) };
-        let repeats = if is_known && !is_outage { 0 } else { REPEATS };
+        let repeats = if is_outage || !is_known && has_time() { REPEATS } else { 0 };
         // On each side, the first image that passes is the edge of the dangerous window.
         let until_pass = |side: &Vec<Item>| {
             let mut results = Vec::new();
-            for other in side {
+            for other in side.iter().take_while(|_| has_time()) {
                 let outcome = match has_crashed_alone {
                     true => self.quick(other).unwrap_or(Outcome::Unknown),
                     false => self.fork(other, false),
@@ -77,8 +82,7 @@ impl Search<'_> {
                     image.side,
                     !has_failed,
                 )));
-                // Each fork of an outage takes its whole time limit.
-                if !has_failed || is_outage {
+                if !has_failed {
                     break;
                 }
             }

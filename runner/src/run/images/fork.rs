@@ -49,6 +49,11 @@ pub(super) struct Fork {
 pub(super) struct Scratch(Option<PathBuf>);
 
 impl Site<'_> {
+    /// The time for all tests.
+    pub(super) fn limit(&self) -> Duration {
+        self.plan.arguments.crash_images.map_or(Duration::ZERO, |limit| limit.0)
+    }
+
     /// Does `work` with new hosts, in a thread whose namespaces end with it. The messages of a run would only confuse there.
     pub(super) fn apart<T: Send>(
         &self,
@@ -110,6 +115,11 @@ impl Site<'_> {
 }
 
 impl Fork {
+    /// The time since its start.
+    pub(super) fn age(&self) -> Duration {
+        self.origin.started.elapsed().unwrap_or_default()
+    }
+
     /// Its certain violations, without those whose signatures are `known`.
     pub(super) fn violations(&self, known: &BTreeSet<String>) -> Vec<Violation> {
         let found = self.checks.values().flat_map(|check| &check.found);

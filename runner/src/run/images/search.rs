@@ -33,6 +33,8 @@ const NIGHT_SHARE: f64 = 1.0 / 3.0;
 /// While rare points are untried, the quick tests get up to this share, and at least this time. The forks get half of that.
 const URGENT_SHARE: f64 = 0.75;
 const URGENT_MIN: Duration = Duration::from_secs(8);
+/// The time beyond the limit for the tests that explain a failure.
+const OVERTIME: Duration = Duration::from_secs(30);
 /// So many forks of a run take images of their own recovery.
 const IMAGING_FORKS: u64 = 1;
 
@@ -68,6 +70,8 @@ pub(super) struct Search<'a> {
     /// For each node, its reach on the quiet image. `None` if that is no standard.
     standards: Vec<OnceLock<Option<Reach>>>,
     pub(super) control: OnceLock<Control>,
+    /// No test that only explains a failure may last beyond this.
+    pub(super) overtime: Instant,
     tests: AtomicU64,
     state: Mutex<State>,
 }
@@ -108,7 +112,7 @@ pub(in crate::run) fn test(
         (Some(Err(obstacle)), _) => tested.figures.obstacle = Some(obstacle),
         (_, Err(error)) => tested.trouble = Some(error.to_string()),
         _ if !evidence.record.deaths.found.is_empty() => {
-            tested.trouble = Some("the run has had a crash itself".into())
+            tested.trouble = Some("the run has had a crash itself".into());
         }
         (None, _) => {}
         (Some(Ok(quiet)), Ok((memory, source, power))) => {
@@ -128,6 +132,7 @@ pub(in crate::run) fn test(
                     .collect(),
                 standards: (0..evidence.arguments.nodes).map(|_| OnceLock::new()).collect(),
                 control: OnceLock::new(),
+                overtime: Instant::now() + site.limit() + OVERTIME,
                 tests: 0.into(),
                 state: Mutex::new(State { tested, candidates, ..State::default() }),
             };
@@ -139,8 +144,7 @@ pub(in crate::run) fn test(
 
 impl Search<'_> {
     fn run(self) -> Tested {
-        let (began, limit) =
-            (Instant::now(), self.site.plan.arguments.crash_images.map_or(Duration::ZERO, |limit| limit.0));
+        let (began, limit) = (Instant::now(), self.site.limit());
         let taken = self.state().tested.figures.taken;
         tracing::info!("testing {} for up to {:.0} s", counted(taken, "crash image"), limit.as_secs_f64());
         let quick = self.phase(Test::Quick, began + limit / 2);

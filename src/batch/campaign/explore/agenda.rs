@@ -188,7 +188,7 @@ impl Explorer<'_> {
                 // At the end of the budget, a long run would only delay the verdict.
                 Ok((_, length)) if length > left + OVERTIME && number < 2 * TOUR_DRAWS_MAX => {}
                 Ok((features, length)) => {
-                    candidates.push(((settings, stops, length), tally.worth(&features)))
+                    candidates.push(((settings, stops, length), tally.worth(&features)));
                 }
                 Err(error) => refusal = error.to_string(),
             }
