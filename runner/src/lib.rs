@@ -4,7 +4,6 @@
 //! |---|---|
 //! | [`run`] | the plan, the phases of a run, and the checkers that judge it; start here |
 //! | [`launcher`] | starts a cluster, also for `tune` and `bench` |
-//! | [`build`] | which build of a server a run tests |
 //! | [`own_checker`] | judges a workload that a description defines, and tests that checker with changed results |
 //! | [`history_reader`] | reads a history from a file, a folder or an archive |
 //! | [`line_program`], [`model_program`] | a program of the user that answers lines: an adaptor, a check program or a model |
@@ -15,7 +14,6 @@
 #[macro_use]
 pub mod console;
 
-pub mod build;
 pub mod command_line;
 pub mod error;
 pub mod history_reader;

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
 use crate::workers::NO_PANIC;
-use rafture_runner::build::checksum;
+use rafture_runner::run::build::checksum;
 
 /// The checksum of this program. A version or a commit would miss a patch that someone tries out.
 // Unlike the path of the program, this link is still right after a rebuild.

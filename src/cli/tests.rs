@@ -34,6 +34,7 @@ const EXAMPLES: &[&str] = &[
     "store = 'DIR/my runs'",
     "exact = true",
     "disturb = 3; exact = true",
+    "crash-images = '5s'",
     "pack = true; exact = true",
     "with = ['DIR/hosts', 'DIR/checks']; exact = true",
     "kernel = 'DIR/program'; exact = true",

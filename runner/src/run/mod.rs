@@ -19,6 +19,7 @@
 //! | `ending` | what follows the load: the proof of service, the last reads, the keys that were written once |
 //! | `images`, `restart` | tests the crash images of the run; how the fork of one begins |
 //! | `exact` | the same in an emulated machine, where it repeats exactly |
+//! | `build` | which build of a server a run tests |
 //! | `history` | reads the history back from its file |
 //! | `own_checks` | the programs of `--checks` |
 //! | `cluster_admin` | what faults ask the system for: its leader, a membership change |
@@ -39,6 +40,7 @@
 //! | `describe`, `write` | the results of a judged run, and their files |
 
 mod arguments;
+pub mod build;
 pub mod cluster;
 mod cluster_admin;
 mod deaths;

@@ -19,7 +19,7 @@ use super::searches;
 use crate::error::Error;
 use crate::run::flags::{self, Flag};
 use crate::run::{self, Arguments, RunPlan, read_text};
-use rafture_runner::build::Build;
+use rafture_runner::run::build::Build;
 
 /// Most runs of one campaign. Its summary is in memory, and people read it.
 pub(super) const CELLS_MAX: usize = 100_000;
@@ -638,7 +638,7 @@ mod tests {
         let warnings = campaign("run.pack = true\nmatrix.nodes = [3, 5]").warnings;
         assert_eq!(
             Vec::from_iter(warnings),
-            ["`--pack` has no effect without `--exact` (hint: leave it out)"]
+            ["`--pack` has no effect without `--exact` or `--crash-images` (hint: leave it out)"]
         );
     }
 }

@@ -10,7 +10,7 @@ use crate::duration::Range;
 use crate::error::{Error, require};
 use crate::run::flags::{self, Flag};
 use crate::run::{Arguments, RunPlan, program, warn};
-use rafture_runner::build::Build;
+use rafture_runner::run::build::Build;
 
 /// The runs of the old and the new build. They are possible, and their versions are installed.
 pub(super) fn of(

@@ -68,8 +68,8 @@ fn check_flag(start: &str, flag: &clap::Arg, example: &str, classified: &Classif
             problems.extend((is_same != is_ignored).then(|| format!("{line}: same plan: {is_same}")));
         }
     }
-    // A hunt needs a VM, so it always refuses other machines. Any other flag that is never accepted has a wrong example.
-    let is_always_refused = start == "rafture hunt" && is_among(flag, "hosts");
+    // A hunt needs a VM, so it always refuses other machines and crash images. Any other flag that is never accepted has a wrong example.
+    let is_always_refused = start == "rafture hunt" && is_among(flag, "hosts crash-images");
     problems.extend(
         (is_accepted == is_always_refused).then(|| format!("{start} --{example}: no mode accepts it")),
     );
