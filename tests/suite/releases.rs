@@ -500,7 +500,7 @@ fn keys_and_flags_without_effect_get_a_warning_each() {
     let warnings: Vec<&str> = ended.err.lines().filter_map(|line| line.strip_prefix("warning: ")).collect();
     let expected = [
         "store.toml:1:1: `exec` has no effect unless `client = \"exec\"` (hint: remove it)",
-        "`--pack` has no effect without `--exact` (hint: leave it out)",
+        "`--pack` has no effect without `--exact` or `--crash-images` (hint: leave it out)",
     ];
     assert_eq!(warnings, expected);
 }

@@ -1,7 +1,7 @@
 //! Which image is tested next: one of a class that has failed before, or else of the class that was tried least.
 //!
 //! A class that is scarce, such as a step of a snapshot, has few tries, because few runs have it. So it comes first whenever a run has it.
-//! A known point can fail in a new state, so the frequent ones get each third turn.
+//! A known point can fail in a new state, so the frequent ones get their turns too.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -14,8 +14,10 @@ use rand_chacha::ChaCha8Rng;
 use super::memory::Memory;
 use super::source::Candidate;
 
-/// One test in so many is of a frequent point.
+/// One fork in so many is of a frequent point. For quick tests, it is half as many.
 const FREQUENT_TURN: u64 = 3;
+/// An operation is scarce if a run has seen it at most so often.
+const SCARCE: u64 = 4;
 
 /// The two tests of an image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,6 +37,7 @@ pub(super) struct Item {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     has_never_failed: bool,
+    /// Its point was tried. Soon after a scarce operation, a point counts as a new one.
     is_point_tried: bool,
     /// Of the class, in any form.
     tries: u16,
@@ -107,7 +110,7 @@ impl<'a> Queue<'a> {
         let is_mild_fork = self.test == Test::Fork && item.form != Form::PowerLoss;
         Rank {
             has_never_failed,
-            is_point_tried: of_point > 0,
+            is_point_tried: if seen <= SCARCE { tries > 0 } else { of_point > 0 },
             tries,
             seen,
             tries_of_form,
@@ -136,7 +139,9 @@ impl<'a> Queue<'a> {
     /// Counts the item as tried at once, so that other runs take another one.
     pub(super) fn next(&mut self) -> Option<Item> {
         self.turns += 1;
-        let first = usize::from(self.turns.is_multiple_of(FREQUENT_TURN));
+        let first = usize::from(
+            self.turns.is_multiple_of(FREQUENT_TURN * if self.test == Test::Quick { 2 } else { 1 }),
+        );
         let place = self.best(first).or_else(|| self.best(1 - first))?.place;
         let item = self.classes[place].1.pop()?;
         item.names(self.test).iter().for_each(|name| self.memory.note_try(name));

@@ -30,9 +30,9 @@ use crate::workers::NO_PANIC;
 
 /// In a night, each of the two tests gets this share of the CPU time of the run. Each second run has images, so that is a quarter of all.
 const NIGHT_SHARE: f64 = 1.0 / 3.0;
-/// While rare points are untried, the quick tests get up to this share, and at least this time. The forks get half of that.
-const URGENT_SHARE: f64 = 0.75;
-const URGENT_MIN: Duration = Duration::from_secs(8);
+/// While rare points are untried, the quick tests get up to this share, and at least this time. The forks get a third of that.
+const URGENT_SHARE: f64 = 1.0;
+const URGENT_MIN: Duration = Duration::from_secs(14);
 /// The time beyond the limit for the tests that explain a failure.
 const OVERTIME: Duration = Duration::from_secs(30);
 /// So many forks of a run take images of their own recovery.
@@ -166,7 +166,7 @@ impl Search<'_> {
             queue.add(&state.candidates[std::mem::replace(&mut queued, state.candidates.len())..]);
             let share = match (queue.has_urgent(), test) {
                 (true, Test::Quick) => of_run.mul_f64(URGENT_SHARE).max(URGENT_MIN),
-                (true, Test::Fork) => of_run.mul_f64(URGENT_SHARE).max(URGENT_MIN) / 2,
+                (true, Test::Fork) => of_run.mul_f64(URGENT_SHARE).max(URGENT_MIN) / 3,
                 (false, _) => of_run.mul_f64(NIGHT_SHARE),
             };
             let is_over = Instant::now() > deadline
