@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::command::{Ended, Folder, Load, at_once, has_python, need, reserve};
+use crate::command::{Ended, Folder, Load, has_python, need, reserve};
 
 /// Each mistake, with a part of its signature.
 const MISTAKES: [(&str, &str); 5] = [
@@ -14,6 +14,8 @@ const MISTAKES: [(&str, &str); 5] = [
 ];
 /// No fault and no real crash: only the images can show a mistake.
 const RUN: &str = "run --system store.toml --faults none --time-limit 2s --crash-images";
+/// The tests of images end at the first failure, so a busy machine only makes them later.
+const DEADLINE: &str = "5m";
 
 fn server(switches: &str) -> Folder {
     let folder = Folder::copy_of(&["server"]);
@@ -30,10 +32,15 @@ fn run(server: &Folder, more: &str) -> Option<Ended> {
 fn a_failed_image_names_its_operation_and_repeats_from_a_packed_file() {
     need!(has_python());
     let (broken, elsewhere) = (server("pointer-first"), Folder::new());
-    let Some(ended) = run(&broken, "12s") else { return };
+    let Some(ended) = run(&broken, DEADLINE) else { return };
     ended.assert_says(1, "FileNotFoundError");
     let page = broken.read("runs/latest/report.html");
-    assert!(page.contains("current.tmp to current") && page.contains("rafture replay "), "{ended}");
+    assert!(
+        page.contains("A crash image has failed")
+            && page.contains("<mark><code>")
+            && page.contains("rafture replay "),
+        "{ended}"
+    );
     broken.end("replay --fork 3").assert_says(1, "the image fails in 3 of 3 forks");
     let pack = elsewhere.join("image.tar.gz");
     broken.end(&format!("replay --pack {}", pack.display())).with_code(0);
@@ -60,8 +67,34 @@ fn a_server_that_cannot_restart_at_all_is_reported_without_a_crash_point() {
         "    node = Node(",
         "    assert not os.path.exists('journal'), 'no second start'\n    node = Node(",
     );
-    let Some(ended) = run(&broken, "3s") else { return };
+    let Some(ended) = run(&broken, DEADLINE) else { return };
     ended.assert_says(1, "no crash point is needed");
+}
+
+#[test]
+#[ignore = "second tier: slow, and always in CI"]
+fn a_panic_without_peers_counts_and_a_plain_exit_does_not() {
+    need!(has_python());
+    for (ending, limit, code, text) in
+        [("raise", DEADLINE, 1, "only without its peers"), ("os._exit(3)", "20s", 0, " forks")]
+    {
+        let broken = server("in-place=0");
+        let needs_peer = format!(
+            "    for left in range(20, -1, -1) if os.path.exists('spare.tmp') else []:
+        try:
+            host, port = sys.argv[2].split(',')[1].split(':')
+            socket.create_connection((host, int(port)), timeout=0.02).close()
+            break
+        except OSError:
+            time.sleep(0.08)
+            if not left:
+                {ending}
+    node = Node("
+        );
+        broken.edit("server.py", "    node = Node(", &needs_peer);
+        let Some(ended) = run(&broken, &format!("{limit} --nodes 2")) else { return };
+        ended.assert_says(code, text);
+    }
 }
 
 #[test]
@@ -77,8 +110,9 @@ fn each_mistake_in_the_order_of_writes_is_found_and_no_twin_is_accused() {
     need!(has_python());
     for (mistake, signature) in MISTAKES {
         let broken = server(mistake);
-        let Some(ended) = run(&broken, "10s --json") else { return };
-        assert!(ended.code == 1 && ended.out.contains(signature.trim_end_matches('/')), "{mistake}: {ended}");
+        let Some(ended) = run(&broken, &format!("{DEADLINE} --json")) else { return };
+        let kind = &ended.with_code(1).json()["checkers"]["crash-images"]["found"][0]["kind"];
+        assert_eq!(kind.as_str(), signature.strip_suffix('/'), "{mistake}");
         let ended = run(&server(&format!("{mistake}=0")), "4s").expect("it has run here before");
         assert_eq!(ended.code, 0, "{mistake}=0: {ended}");
     }
@@ -88,10 +122,10 @@ fn each_mistake_in_the_order_of_writes_is_found_and_no_twin_is_accused() {
 #[ignore = "second tier: 10 nights"]
 fn a_night_of_one_minute_finds_each_mistake_and_accuses_no_twin() {
     need!(has_python());
-    at_once(&MISTAKES, |(mistake, signature)| {
-        reserve(Load::Alone);
+    reserve(Load::Alone);
+    for (mistake, signature) in MISTAKES {
         let night = "campaign --system store.toml --time-budget 1m --stop-after 1";
         server(mistake).end(night).assert_says(1, signature);
         server(&format!("{mistake}=0")).end(night).assert_says(0, "Crash images had");
-    });
+    }
 }

@@ -66,7 +66,7 @@ impl Night {
                 @if self.setup.is_exploring { p.note { "Only the first runs count here, because they are the same in each night." } }
                 @let figures = figures(self);
                 @if figures.len() > 1 { (page::figures("Figures of the valid runs of each system", &figures)) }
-                @else { p { "There are no figures: no run was valid on a machine that was not overloaded." } }
+                @else { p { "There are no figures: no run without crash images was valid on a machine that was not overloaded." } }
                 @if let Some(note) = overload_note(self) { p.note { (prose(&note)) } }
             } }
             (runs(self, link))

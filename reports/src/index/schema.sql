@@ -27,7 +27,7 @@ CREATE TABLE runs (
   latency_p99_ms REAL,              -- of the slowest kind of operation
   commit_id TEXT,                   -- label `commit`: the commit of the system under test
   campaign TEXT,                    -- label `campaign`
-  overloaded INTEGER NOT NULL DEFAULT 0,  -- 1 if the machine was overloaded, so that figures are not comparable
+  overloaded INTEGER NOT NULL DEFAULT 0,  -- 1 if crash images or an overloaded machine have disturbed the times
   results_mtime_ns INTEGER,         -- results.json at the time of this row
   results_size INTEGER,
   recovery_time_count INTEGER,      -- number of recovery times; null if the run has only outages

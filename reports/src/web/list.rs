@@ -137,7 +137,7 @@ fn line(server: &Server, row: &Row) -> Markup {
             }
             td.faults { (frame::spaced(row.faults.as_deref())) }
             (recovery_cells(row.recovery_times(), row.recovery_max_ms))
-            td.number { (rate(row.throughput)) @if row.overloaded { small { "machine overloaded" } } }
+            td.number { (rate(row.throughput)) @if row.overloaded { small { "times disturbed" } } }
             td.number { (bytes(disk_bytes(&server.store.join(&row.path)))) }
             td { @if let Some(commit) = &row.commit_id { code title=(commit) { (frame::short(commit)) } } @else { "–" } }
         }

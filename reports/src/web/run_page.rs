@@ -71,7 +71,7 @@ fn heading(row: &Row, is_running: bool) -> Markup {
             p.eyebrow { (row.name) " · " (row.run) }
             h1 { (wording::capitalized(verdict)) @if let Some(anomaly) = &row.anomaly { " " span { (anomaly) } } }
             p.why { (why) }
-            @if row.overloaded { p.note { "The machine was overloaded. Recovery times and latencies may be longer than those of the system." } }
+            @if row.overloaded { p.note { "Crash images or an overloaded machine have disturbed this run. Recovery times and latencies may be longer than those of the system." } }
         }
     }
 }

@@ -69,12 +69,12 @@ pub(super) async fn page(State(server): Shared, Query(query): Parameters) -> Res
             h1.plain { "Trends" }
             (choice(&settings, chosen.as_ref()))
             @match &chosen {
-                None => p.lead { "There are no runs to compare. A trend needs runs with the verdict valid or unknown, on a machine that was not overloaded." },
+                None => p.lead { "There are no runs to compare. A trend needs runs with the verdict valid or unknown, without crash images, on a machine that was not overloaded." },
                 Some(_) => {
                     p.note {
                         (wording::grouped(samples.len() as u64)) " runs of " (points.len()) " " (unit(&points))
                         ". Each point is the median of its runs, and the bar behind it their range."
-                        @if overloaded > 0 { " " (overloaded) " runs are missing because the machine was overloaded." }
+                        @if overloaded > 0 { " " (overloaded) " runs are missing because of crash images or an overloaded machine." }
                     }
                     @for figure in &FIGURES { (section(figure, &points)) }
                     @if samples.iter().any(|run| run.recovery_time_count.is_none()) {

@@ -79,7 +79,8 @@ pub(super) fn describe(
         throughput: figures.throughput,
         checkers,
         faults: figures.faults,
-        recovery: figures.recovery,
+        // The outage of a fork is mostly our own wait before its start.
+        recovery: if record.start.is_some() { Default::default() } else { figures.recovery },
         latency: figures.latency,
         operations: figures.operations,
     };

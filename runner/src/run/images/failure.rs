@@ -50,7 +50,7 @@ impl Search<'_> {
             claimed.extend(signatures.iter().cloned());
         }
         let has_same = |outcome: Outcome| match outcome {
-            Outcome::Failed(Some(other)) => {
+            Outcome::Failed(other) => {
                 let all = other.0.violations(&self.inherited);
                 all.iter().any(|one| signatures.contains(&one.most_exact())).then_some(*other)
             }
@@ -76,7 +76,8 @@ impl Search<'_> {
                     true => self.quick(other).unwrap_or(Outcome::Unknown),
                     false => self.fork(other, false),
                 };
-                let (image, has_failed) = (&other.candidate.image, matches!(outcome, Outcome::Failed(_)));
+                let (image, has_failed) =
+                    (&other.candidate.image, matches!(outcome, Outcome::Failed(_) | Outcome::Crashed(_)));
                 results.extend((!matches!(outcome, Outcome::Unknown)).then_some((
                     image.number,
                     image.side,
@@ -114,6 +115,21 @@ impl Search<'_> {
         let is_wanted = |one: &Violation| signatures.contains(&one.most_exact());
         self.unless_trouble(|| self.keep(Some(item), (fork, scratch), image, self.site.plan, &is_wanted))
             .is_some()
+    }
+
+    /// Repeats a quick test whose fork has not failed. A node may exit without its peers, but it must not panic.
+    pub(super) fn panics_again(&self, item: &Item, panics: &[Violation]) -> bool {
+        let repeated = (!panics.is_empty()).then(|| self.quick(item)).flatten();
+        let Some(Outcome::Crashed(mut again)) = repeated else { return false };
+        again.retain(|one| panics.iter().any(|first| first.words() == one.words()));
+        let state = &mut *self.state();
+        for one in again.iter().filter(|one| state.claimed.insert(one.most_exact())) {
+            let (form, moment) = (item.form, &item.candidate.image.moment);
+            let evidence =
+                format!("on a crash image ({form} {moment}), and only without its peers, {}", one.evidence);
+            state.tested.found.push(Violation { evidence, time_ns: None, ..one.clone() });
+        }
+        !again.is_empty()
     }
 
     /// The earlier and the later images of the same node, the nearest first, and in the same form.

@@ -1,7 +1,7 @@
 //! Tests the crash images of a run, when its own cluster has stopped. [`rafture_nemesis::disk::images`] has taken them.
 //!
-//! A quick test starts one node on its image. A fork starts the whole cluster, and continues the history. Only a fork reports a
-//! violation, so each failure is an ordinary run, in a folder below that of its parent.
+//! A quick test starts one node on its image. A fork starts the whole cluster, and continues the history. A failed
+//! fork is an ordinary run, in a folder below that of its parent.
 //!
 //! | module | content |
 //! |---|---|

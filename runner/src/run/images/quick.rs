@@ -1,9 +1,9 @@
 //! The quick test of an image: one node starts on it, without its peers.
 //!
 //! Many correct servers are not ready without their peers, or even exit. So the node must only get as far as it does on the image of a
-//! quiet moment. If it does not, a fork decides.
+//! quiet moment. If it does not, a fork decides. Only a panic that repeats counts without a fork.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -33,19 +33,19 @@ const TIMES_MAX: u32 = 3;
 
 /// How far a node has got.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Reach {
+pub(super) struct Startup {
     has_read: bool,
     listens: bool,
     is_at_rest: bool,
-    /// The signatures of its exit, its dead threads and its fatal lines.
-    deaths: BTreeSet<String>,
+    /// Its exit, its dead threads and its fatal lines, by the words of their signatures.
+    deaths: BTreeMap<String, Violation>,
     has_panic: bool,
     took: Duration,
 }
 
-impl Reach {
+impl Startup {
     /// Whether other images can be compared with this quiet one.
-    pub(super) fn is_standard(&self) -> bool {
+    pub(super) fn is_baseline(&self) -> bool {
         self.has_read && !self.has_panic && (self.is_at_rest || !self.deaths.is_empty())
     }
 
@@ -53,15 +53,19 @@ impl Reach {
         self.has_panic
     }
 
-    /// Whether the node has died in another way than on the `quiet` image.
-    pub(super) fn has_crashed(&self, quiet: &Reach) -> bool {
-        !self.deaths.is_subset(&quiet.deaths)
+    /// The ways in which the node has died, unless it does so on the `quiet` image too.
+    pub(super) fn crashes(&self, quiet: &Startup) -> Vec<Violation> {
+        self.deaths
+            .iter()
+            .filter(|(words, _)| !quiet.deaths.contains_key(*words))
+            .map(|(_, one)| one.clone())
+            .collect()
     }
 
     /// Whether it has got as far as on the `quiet` image.
-    pub(super) fn equals(&self, quiet: &Reach) -> bool {
+    pub(super) fn equals(&self, quiet: &Startup) -> bool {
         self.has_read
-            && self.deaths == quiet.deaths
+            && self.deaths.keys().eq(quiet.deaths.keys())
             && self.listens >= quiet.listens
             && self.is_at_rest >= quiet.is_at_rest
     }
@@ -75,13 +79,13 @@ pub(super) struct Start<'a> {
     pub(super) daemons: &'a [usize],
 }
 
-/// `quiet` is the reach on the quiet image, unless this is that image. The node has its files in `folder`.
+/// `quiet` says how far the node has got on the quiet image, unless this is that image. The node has its files in `folder`.
 pub(super) fn test(
     site: &Site<'_>,
     start: &Start<'_>,
-    quiet: Option<&Reach>,
+    quiet: Option<&Startup>,
     folder: &Path,
-) -> Result<Reach, Error> {
+) -> Result<Startup, Error> {
     start.cut.write(&folder.join("nodes"), start.form, Some(start.node))?;
     site.apart(|hosts| {
         site.fixed.show(&folder.join("nodes"))?;
@@ -94,9 +98,13 @@ pub(super) fn test(
             TestCluster::new(site.plan, place, hosts, system.into(), program, control.handle().clone())?;
         test.cluster.continue_from(0, start.daemons, None);
         test.cluster.start(start.node)?;
-        let reach = follow(site, &mut test.cluster, start.node, quiet, start_timeout);
+        let startup = follow(site, &mut test.cluster, start.node, quiet, start_timeout);
         let Deaths { found, has_panic, .. } = Deaths::of(&mut test, RunClock::start(), None)?;
-        Ok(Reach { deaths: found.iter().map(Violation::words).collect(), has_panic, ..reach })
+        Ok(Startup {
+            deaths: found.into_iter().map(|one| (one.words(), one)).collect(),
+            has_panic,
+            ..startup
+        })
     })
 }
 
@@ -105,10 +113,10 @@ fn follow(
     site: &Site<'_>,
     cluster: &mut Cluster,
     node: usize,
-    quiet: Option<&Reach>,
+    quiet: Option<&Startup>,
     limit: Duration,
-) -> Reach {
-    let (began, mut reach, mut idle_looks, mut all_idle_looks) = (Instant::now(), Reach::default(), 0, 0);
+) -> Startup {
+    let (began, mut startup, mut idle_looks, mut all_idle_looks) = (Instant::now(), Startup::default(), 0, 0);
     let (mut resting_since, mut last) = (began, (began, Duration::ZERO, (0, 0)));
     while began.elapsed() < limit && !*site.stop.borrow() {
         sleep(LOOK_INTERVAL);
@@ -120,9 +128,9 @@ fn follow(
         if ran.abs_diff(last.1) > (now - last.0).mul_f64(BUSY_SHARE) || activity != last.2 {
             (resting_since, idle_looks) = (now, 0);
         }
-        (last, reach.has_read) = ((now, ran, activity), activity.0 > 0);
+        (last, startup.has_read) = ((now, ran, activity), activity.0 > 0);
         if cluster.state(node) == NodeState::Down {
-            reach.is_at_rest = false;
+            startup.is_at_rest = false;
             break;
         }
         let rest = now - resting_since;
@@ -130,15 +138,16 @@ fn follow(
             idle_looks >= IDLE_LOOKS && rest >= REST_MIN.max((resting_since - began).mul_f64(REST_SHARE));
         // Work in the background, such as a slow compaction, can use the disk for minutes.
         let idle = LOOK_INTERVAL * all_idle_looks;
-        reach.is_at_rest =
-            reach.has_read && (is_still || quiet.is_some_and(|quiet| idle > TIMES_MAX * quiet.took));
-        if reach.is_at_rest {
+        startup.is_at_rest =
+            startup.has_read && (is_still || quiet.is_some_and(|quiet| idle > TIMES_MAX * quiet.took));
+        if startup.is_at_rest {
             // The kernel needs milliseconds for a list of sockets.
-            reach.listens = quiet.is_none_or(|quiet| quiet.listens) && cluster.listens(node);
+            startup.listens = quiet.is_none_or(|quiet| quiet.listens) && cluster.listens(node);
             // A node that exits on the quiet image may do so later on this one too.
-            let goes_on = quiet
-                .map_or(rest < PATIENCE, |quiet| !quiet.deaths.is_empty() || quiet.listens && !reach.listens);
-            if !goes_on || reach.listens && quiet.is_none() {
+            let goes_on = quiet.map_or(rest < PATIENCE, |quiet| {
+                !quiet.deaths.is_empty() || quiet.listens && !startup.listens
+            });
+            if !goes_on || startup.listens && quiet.is_none() {
                 break;
             }
         }
@@ -146,5 +155,5 @@ fn follow(
             break;
         }
     }
-    Reach { took: began.elapsed(), ..reach }
+    Startup { took: began.elapsed(), ..startup }
 }

@@ -19,7 +19,7 @@ use super::failure::Control;
 use super::fork::{Fork, Scratch, Site};
 use super::memory::Memory;
 use super::queue::{Item, Queue, Test};
-use super::quick::{self, Reach};
+use super::quick::{self, Startup};
 use super::source::{Candidate, Source, Taken};
 use super::{fairness, pace};
 use crate::error::Error;
@@ -51,8 +51,9 @@ pub(in crate::run) struct Tested {
 /// How one test has ended.
 pub(super) enum Outcome {
     Passed,
-    /// A quick test has no fork.
-    Failed(Option<Box<(Fork, Scratch)>>),
+    Failed(Box<(Fork, Scratch)>),
+    /// The node of a quick test has died. These are its panics; a plain exit has none.
+    Crashed(Vec<Violation>),
     /// The node has not got far enough, the machine was too busy, or the suite has failed.
     Unknown,
 }
@@ -67,8 +68,8 @@ pub(super) struct Search<'a> {
     power: Power,
     /// The signatures of the run itself. A fork has the same history, and so the same violations.
     pub(super) inherited: BTreeSet<String>,
-    /// For each node, its reach on the quiet image. `None` if that is no standard.
-    standards: Vec<OnceLock<Option<Reach>>>,
+    /// How far each node gets on the quiet image. `None` if that is no baseline.
+    baselines: Vec<OnceLock<Option<Startup>>>,
     pub(super) control: OnceLock<Control>,
     /// No test that only explains a failure may last beyond this.
     pub(super) overtime: Instant,
@@ -130,7 +131,7 @@ pub(in crate::run) fn test(
                     .flat_map(|check| &check.found)
                     .map(Violation::most_exact)
                     .collect(),
-                standards: (0..evidence.arguments.nodes).map(|_| OnceLock::new()).collect(),
+                baselines: (0..evidence.arguments.nodes).map(|_| OnceLock::new()).collect(),
                 control: OnceLock::new(),
                 overtime: Instant::now() + site.limit() + OVERTIME,
                 tests: 0.into(),
@@ -161,6 +162,8 @@ impl Search<'_> {
         let (before, random) = (pace::cpu_time(), ChaCha8Rng::seed_from_u64(self.site.plan.arguments.seed));
         let of_run = Duration::from_secs_f64(self.state().tested.figures.run_cpu_s);
         let (queue, mut queued) = (Mutex::new(Queue::new(test, self.memory, random)), 0);
+        // In a night, a frequent failure would hide the others.
+        let ends_at_failure = !self.site.plan.arguments.keeps_going() && !process::is_drawn();
         let next = || {
             let (mut queue, state) = (queue.lock().expect(NO_PANIC), self.state());
             queue.add(&state.candidates[std::mem::replace(&mut queued, state.candidates.len())..]);
@@ -171,6 +174,7 @@ impl Search<'_> {
             };
             let is_over = Instant::now() > deadline
                 || process::is_drawn() && pace::cpu_time() - before > share
+                || ends_at_failure && !state.tested.found.is_empty()
                 || *self.site.stop.borrow()
                 || state.tested.figures.obstacle.is_some()
                 || Reserve::TO_START.shortage(self.folder).is_some();
@@ -194,20 +198,25 @@ impl Search<'_> {
             (None, Test::Fork) => (self.fork(item, true), false),
             (None, Test::Quick) => match self.quick(item) {
                 Some(Outcome::Passed) => (Outcome::Passed, false),
+                Some(Outcome::Crashed(panics)) => match self.fork(item, false) {
+                    failed @ Outcome::Failed(_) => (failed, true),
+                    _ => (Outcome::Crashed(panics), true),
+                },
                 // The node may have lacked only its peers.
-                Some(outcome) => (self.fork(item, false), matches!(outcome, Outcome::Failed(_))),
+                Some(_) => (self.fork(item, false), false),
                 None => (Outcome::Unknown, false),
             },
         };
         let has_passed = match outcome {
             Outcome::Passed => true,
-            Outcome::Failed(Some(fork)) => {
+            Outcome::Crashed(panics) if self.panics_again(item, &panics) => false,
+            Outcome::Failed(fork) => {
                 if !self.look_into(item, *fork, has_crashed_alone) {
                     return false;
                 }
                 false
             }
-            Outcome::Failed(None) | Outcome::Unknown => return false,
+            Outcome::Crashed(_) | Outcome::Unknown => return false,
         };
         let mut state = self.state();
         match test {
@@ -238,23 +247,24 @@ impl Search<'_> {
     /// `None` if the node gets no quick tests, because its start on the quiet image shows too little.
     pub(super) fn quick(&self, item: &Item) -> Option<Outcome> {
         let (image, daemons) = (&item.candidate.image, self.source.daemons());
-        let reach = |cut, form, standard| {
+        let startup = |cut, form, baseline| {
             let start = quick::Start { cut, form, node: image.node, daemons };
-            self.unless_trouble(|| quick::test(&self.site, &start, standard, self.scratch()?.path()))
+            self.unless_trouble(|| quick::test(&self.site, &start, baseline, self.scratch()?.path()))
         };
-        let standard = self.standards[image.node].get_or_init(|| {
-            let quiet = reach(&self.quiet, Form::Kill, None)?;
+        let baseline = self.baselines[image.node].get_or_init(|| {
+            let quiet = startup(&self.quiet, Form::Kill, None)?;
             if quiet.has_panic() {
                 self.control();
             }
-            Some(quiet).filter(Reach::is_standard)
+            Some(quiet).filter(Startup::is_baseline)
         });
-        let standard = standard.as_ref()?;
-        let reach = reach(&image.cut, item.form, Some(standard))?;
-        Some(match (reach.has_crashed(standard), reach.equals(standard)) {
-            (true, _) => Outcome::Failed(None),
-            (false, true) => Outcome::Passed,
-            (false, false) => Outcome::Unknown,
+        let baseline = baseline.as_ref()?;
+        let startup = startup(&image.cut, item.form, Some(baseline))?;
+        let crashes = startup.crashes(baseline);
+        Some(match crashes.is_empty() {
+            true if startup.equals(baseline) => Outcome::Passed,
+            true => Outcome::Unknown,
+            false => Outcome::Crashed(if startup.has_panic() { crashes } else { Vec::new() }),
         })
     }
 
@@ -272,7 +282,7 @@ impl Search<'_> {
         let Some((mut fork, scratch)) = made else { return Outcome::Unknown };
         let taken = fork.evidence.record.taken.take();
         if !fork.violations(&self.inherited).is_empty() {
-            return Outcome::Failed(Some(Box::new((fork, scratch))));
+            return Outcome::Failed(Box::new((fork, scratch)));
         } else if !fork.has_recovered() {
             self.state().tested.trouble = verdict::reasons(&fork.checks).into_iter().next();
             return Outcome::Unknown;

@@ -78,7 +78,7 @@ const PASSES_MAX: u64 = 150;
 const QUIET_SHARE: f64 = 0.2;
 /// It does not change while drawn runs are made, so it also serves as the lock for a [`quiet`] machine.
 const MEASURED_FILE: &str = "measured.json";
-const NO_IMAGES: &str = "the file, the system or this machine rules them out (see `rafture doctor`)";
+const NO_IMAGES: &str = "the campaign file, the system or this machine rules them out (see `rafture doctor`)";
 
 /// What runs have in common that prove nothing.
 type Obstacle = (Verdict, String);
@@ -270,7 +270,7 @@ impl Explorer<'_> {
         notes.extend(agenda.itinerary.notes());
         let is_short_of_images = !self.space.has_images && !self.space.is_given(CRASH_IMAGES);
         let no_images = is_short_of_images.then(|| NO_IMAGES.into()).or(agenda.image_obstacle);
-        notes.extend(no_images.map(|why| format!("The night has tried no crash images: {why}.")));
+        notes.extend(no_images.map(|why| format!("The night has left out crash images: {why}.")));
         notes.extend(fewest_clusters.map(|count| {
             format!(
                 "The machine was too busy for some runs, so at times the night ran only {} at once.",
