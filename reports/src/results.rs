@@ -308,7 +308,7 @@ mod tests {
     fn a_checker_is_written_as_it_was_read() {
         let stored = json!({ "verdict": "valid", "seen": "1 s", "work": 0.5, "stuck_on_quiet_machine": null, "late": 3 });
         let checker: StoredCheck = serde_json::from_value(stored.clone()).expect("a checker's result");
-        assert_eq!((checker.figures.work, &checker.figures.stuck_on_quiet_machine), (Some(0.5), &Some(None)));
+        assert_eq!(checker.figures.work, Some(0.5));
         assert_eq!(json!(checker), stored);
     }
 

@@ -3,12 +3,10 @@
 //! A system with slow elections mostly waits, so it gets many clusters. Their number cannot follow finished runs, because few runs end.
 //! But a starved run shows that there were too many, so the night starts fewer after it.
 
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Condvar, Mutex};
 
 use super::capacity::Capacity;
-use crate::run::quiet;
 use crate::workers::NO_PANIC;
 
 /// After this many runs in a row that were not starved, one more cluster may run.
@@ -27,8 +25,6 @@ pub(super) struct Gate {
     freed: Condvar,
     /// Nothing passes a run that waits.
     turn: Mutex<Capacity>,
-    /// No run starts while another one holds this lock; see [`quiet`].
-    pub(super) quiet: Option<PathBuf>,
 }
 
 pub(super) struct Permit<'g>(&'g Gate, f64);
@@ -45,7 +41,6 @@ impl Gate {
             credit: (usize::MAX / 2).into(),
             freed: Condvar::new(),
             turn: Mutex::default(),
-            quiet: None,
         }
     }
 
@@ -71,8 +66,7 @@ impl Gate {
         loop {
             let next_look = capacity.observe(loads.len());
             let total = loads.iter().sum::<f64>() + load / 2.0;
-            let is_shut =
-                loads.len() >= self.most() || self.quiet.as_deref().is_some_and(quiet::is_requested);
+            let is_shut = loads.len() >= self.most();
             let is_within_limit =
                 total <= self.limit && (self.is_open || loads.len() < capacity.of_all_cpus());
             let has_room = is_within_limit || total.is_finite() && loads.len() < capacity.of_free_cpus();
@@ -107,24 +101,6 @@ mod tests {
         assert_eq!([false, true, true].map(|was_starved| gate.note(was_starved)), [None, Some(4), None]);
         (0..CALM_RUNS).for_each(|_| _ = gate.note(false));
         assert_eq!(gate.most(), 5);
-    }
-
-    #[test]
-    fn no_run_starts_while_a_stuck_one_asks_for_quiet() {
-        let lock = tempfile::NamedTempFile::new().expect("a file");
-        let gate = Gate { quiet: Some(lock.path().into()), ..Gate::new(10.0, true) };
-        let stuck = gate.enter(1.0);
-        lock.as_file().lock_shared().expect("a lock");
-        thread::scope(|scope| {
-            let next = scope.spawn(|| (gate.enter(1.0), quiet::is_requested(lock.path())));
-            while gate.turn.try_lock().is_ok() && !next.is_finished() {
-                thread::yield_now();
-            }
-            assert_eq!(gate.loads.lock().expect(NO_PANIC).len(), 1);
-            lock.as_file().unlock().expect("a lock");
-            drop(stuck);
-            assert!(!next.join().expect(NO_PANIC).1);
-        });
     }
 
     #[test]

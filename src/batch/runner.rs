@@ -101,16 +101,26 @@ impl Runner {
     ) -> Result<Vec<R>, Error> {
         // An endless search has no total.
         let (began, total) = (Instant::now(), tasks.size_hint().1);
-        let (results, has_error) = (Mutex::new(Vec::new()), AtomicBool::new(false));
-        let tasks = tasks.take_while(|_| !has_error.load(Relaxed) && self.reason_to_stop().is_none());
-        workers::for_each(tasks, self.jobs, |task| {
-            let (result, line) = make(task).inspect_err(|_| has_error.store(true, Relaxed))?;
+        let results = Mutex::new(Vec::new());
+        self.for_each(tasks, |task| {
+            let (result, line) = make(task)?;
             let mut results = results.lock().expect(NO_PANIC);
             results.push(result);
             tracing::info!("{}", progress(line, results.len(), total, began.elapsed()));
             Ok(())
         })?;
         Ok(results.into_inner().expect(NO_PANIC))
+    }
+
+    /// The same for tasks that report their results themselves.
+    pub(super) fn for_each<T>(
+        &self,
+        tasks: impl Iterator<Item = T> + Send,
+        make: impl Fn(T) -> Result<(), Error> + Sync,
+    ) -> Result<(), Error> {
+        let has_error = AtomicBool::new(false);
+        let tasks = tasks.take_while(|_| !has_error.load(Relaxed) && self.reason_to_stop().is_none());
+        workers::for_each(tasks, self.jobs, |task| make(task).inspect_err(|_| has_error.store(true, Relaxed)))
     }
 
     /// Makes the tasks whose keys the journal lacks. Each result is stored at once, so a kill loses only the current tasks.
@@ -164,7 +174,7 @@ pub fn child(subcommand: &'static str, arguments: Vec<String>, log: PathBuf) -> 
             "the program rafture was replaced or removed while it ran (hint: start it again)".into(),
         ));
     }
-    Ok(RunProcess { rafture, subcommand, arguments, log, is_disposable: false, is_drawn: false, quiet: None })
+    Ok(RunProcess { rafture, subcommand, arguments, log, is_disposable: false, is_drawn: false })
 }
 
 fn progress(line: String, count: usize, total: Option<usize>, elapsed: Duration) -> String {

@@ -19,7 +19,7 @@ pub(crate) enum Triage {
     Accepted(usize),
     /// A time limit was missed on a starved machine. Without a second try, the night is `harness`.
     NeedsRetry,
-    /// The same, but the run has passed when it was alone on the machine.
+    /// The same, but its second try has passed.
     Refuted,
 }
 
@@ -59,7 +59,7 @@ impl<'r> Triaged<'r> {
         let meaning = |found: &Violation| match accepting_line(found, &facts.example.features, lines) {
             Some(line) => Triage::Accepted(line),
             None if found.excuse.is_none() => Triage::Failure,
-            None if facts.has_passed_alone => Triage::Refuted,
+            None if facts.is_refuted => Triage::Refuted,
             None => Triage::NeedsRetry,
         };
         Triaged { entry, meanings: facts.violations.iter().map(meaning).collect() }

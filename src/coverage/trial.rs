@@ -63,7 +63,6 @@ pub(super) fn make(run: &[Flag], setup: &Setup) -> Result<Trial, Error> {
         log: folder.path().join("trial.log"),
         is_disposable: true,
         is_drawn: false,
-        quiet: None,
     };
     let results = process.run()?.0.map_err(|_| Error::MissingRequirement(process.last_message()))?;
     let counts = RunCounts::take(&folder.path().join(&results.name).join(&results.run)).unwrap_or_default();

@@ -55,7 +55,7 @@ fn measure(operations: u64, clients: usize, workload: &str) -> Result<f64, Box<d
     let recorder = Recorder::new(Arc::new(move || start.elapsed().as_nanos() as u64));
     let (path, checks) = (folder.path().join("history.jsonl"), vec![(workload.name().into(), online)]);
     let writer = HistoryWriter::start(&path, recorder.clone(), checks, halt)?;
-    let load = Load { concurrency: clients, rate: None, operation_timeout: None, seed: 1 };
+    let load = Load { concurrency: clients, rate: None, operation_timeout: None, seed: 1, is_sparing: false };
     let (stop, stopped) = watch::channel(false);
     let layout = Arc::new(layout());
     let system = Ready { profile: Profile::new("ready", "answers at once"), stored: Arc::default() };

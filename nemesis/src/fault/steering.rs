@@ -18,6 +18,7 @@ const SNAPSHOT: Shape = Shape("snapshot");
 const TRUNCATION: Shape = Shape("truncation");
 const LOG_FILE: Shape = Shape("log-file");
 const RECOVERY: Shape = Shape("recovery");
+const SERVICE: Shape = Shape("service");
 /// The operations of a burst without a number. With them, each of five nodes gets a few reads and writes.
 const USUAL_BURST: u64 = 30;
 
@@ -81,6 +82,8 @@ pub(crate) enum Fact {
     LogFile,
     /// All nodes that no fault affects follow one leader, and have a new entry of it.
     Recovery,
+    /// Writes succeed without the nodes that faults affect. The wait ends when the outage is a violation.
+    Service,
 }
 
 macro_rules! situations {
@@ -132,7 +135,10 @@ pub(super) fn kinds() -> [(FaultKind, Vec<Shape>); 3] {
     [
         (SITUATION, SITUATIONS.iter().map(shape).collect()),
         (RETRY, SITUATIONS.iter().filter(|one| one.needs_snapshot()).map(shape).collect()),
-        (WAIT, vec![NEW_LEADER, WRITES, BURST, WRITE_BURST, RECOVERY, SNAPSHOT, TRUNCATION, LOG_FILE]),
+        (
+            WAIT,
+            vec![NEW_LEADER, WRITES, BURST, WRITE_BURST, RECOVERY, SERVICE, SNAPSHOT, TRUNCATION, LOG_FILE],
+        ),
     ]
 }
 
@@ -198,6 +204,7 @@ impl FaultSpec {
             (RETRY, Shape(name)) => Steering::Retry(named(name)?),
             (WAIT, NEW_LEADER) => Steering::Wait(Fact::NewLeader),
             (WAIT, RECOVERY) => Steering::Wait(Fact::Recovery),
+            (WAIT, SERVICE) => Steering::Wait(Fact::Service),
             (WAIT, SNAPSHOT) => Steering::Wait(Fact::Report(Proof::InstalledSnapshot)),
             (WAIT, TRUNCATION) => Steering::Wait(Fact::Report(Proof::TruncatedLog)),
             (WAIT, LOG_FILE) => Steering::Wait(Fact::LogFile),

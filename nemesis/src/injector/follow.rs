@@ -7,9 +7,10 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::{Injector, InjectorError, POLL_INTERVAL};
+use crate::action::context::Active;
 use crate::fault::effect::Effect;
 use crate::fault::grudge::CLIENTS;
-use crate::fault::steering::Steering;
+use crate::fault::steering::{Fact, Steering};
 use crate::ledger::{LedgerLine, State};
 use crate::schedule::agenda::{Agenda, Due};
 use crate::schedule::{PlannedFault, Schedule};
@@ -46,6 +47,12 @@ impl Injector<'_> {
                 self.begin(&mut agenda, &schedule.faults[id as usize], Some(&found), stop).await?;
                 continue;
             }
+            if self.elapsed() >= self.deadline {
+                return Ok(());
+            } else if self.stage.is_stuck {
+                return self
+                    .give_up(&agenda, "the cluster did not serve without the targets of the faults before");
+            }
             let overtime = if self.postponed_ms == 0 { OVERTIME_MAX } else { Duration::ZERO };
             let is_too_late = self.elapsed() > limit + overtime;
             if !is_too_late && let Some(due) = agenda.due(self.now_ms()) {
@@ -61,17 +68,14 @@ impl Injector<'_> {
                     && waited.insert(planned.id)
                 {
                     let due_ms = agenda.next_ms().expect("a fault is due");
-                    let patience = if planned.fault.is_situation() { self.patience } else { Duration::MAX };
+                    let patience = if planned.fault.steers() { self.patience } else { Duration::MAX };
                     let until = self.elapsed() + patience.min(Duration::from_millis(within_ms));
                     if !self.await_recovery(until.min(limit), stop).await?
-                        && planned.fault.is_situation()
+                        && planned.fault.steers()
                         && !*stop.borrow()
                     {
-                        let reason = "the cluster had not recovered from the situation before";
-                        return agenda
-                            .not_begun()
-                            .into_iter()
-                            .try_for_each(|planned| self.skip(planned, reason.into()));
+                        return self
+                            .give_up(&agenda, "the cluster had not recovered from the situation before");
                     }
                     self.postponed_ms += self.now_ms() - due_ms;
                     continue;
@@ -83,8 +87,8 @@ impl Injector<'_> {
                 | Due::Skip(planned, _)) = due;
                 let is_wait = matches!(planned.fault.steering(), Some(Steering::Wait(_)));
                 self.handle(due, &mut agenda, &mut watches, stop).await?;
-                // The steps of a situation keep their distances, however long an injection takes.
-                if self.stage.is_in_situation() && !is_wait {
+                // The steps of a situation or a storm keep their distances, however long an injection takes.
+                if (self.is_storm || self.stage.is_in_situation()) && !is_wait {
                     self.postponed_ms += self.now_ms() - due_ms;
                 }
                 continue;
@@ -155,21 +159,10 @@ impl Injector<'_> {
         let mut goal = None;
         while self.elapsed() < until && !*stop.borrow() {
             self.watch_nodes().await?;
-            let active = || self.context.active.values();
             // A member is still joining, or a command is still running.
-            if !active().any(|active| active.is_overdue) {
-                let (hiding, harming): (Vec<_>, Vec<_>) = active().partition(|active| {
-                    matches!(active.effect, Effect::Cut(_)) && active.injection.fault.shape == Some(CLIENTS)
-                });
-                let affected: Vec<usize> =
-                    harming.iter().flat_map(|active| active.effect.affected(&active.injection)).collect();
-                let new_entries = u64::from(hiding.is_empty());
-                let count = self.context.cluster.len();
-                let healthy: Vec<usize> = (0..count).filter(|node| !affected.contains(node)).collect();
-                let has_majority = self.context.cluster.quorum.is_majority(|node| healthy.contains(&node));
-                if !self.context.admin.parts().map_or(has_majority, |parts| parts.can_serve(&healthy)) {
-                    return Ok(true);
-                }
+            if !self.context.active.values().any(|active| active.is_overdue) {
+                let Some(healthy) = self.healthy_majority() else { return Ok(true) };
+                let new_entries = u64::from(!self.context.active.values().any(hides_from_clients));
                 match (self.context.admin.common_progress(&healthy).await, goal) {
                     (Some(reached), Some(goal)) if reached >= goal + new_entries => return Ok(true),
                     (Some(_), None) => goal = self.context.admin.progress().await,
@@ -179,6 +172,21 @@ impl Injector<'_> {
             sleep(POLL_INTERVAL).await;
         }
         Ok(false)
+    }
+
+    /// The nodes that no fault affects, if they are enough to serve.
+    pub(super) fn healthy_majority(&self) -> Option<Vec<usize>> {
+        let harming = self.context.active.values().filter(|active| !hides_from_clients(active));
+        let affected = Vec::from_iter(harming.flat_map(|active| active.effect.affected(&active.injection)));
+        let healthy = Vec::from_iter((0..self.context.cluster.len()).filter(|node| !affected.contains(node)));
+        let has_majority = self.context.cluster.quorum.is_majority(|node| healthy.contains(&node));
+        self.context.admin.parts().map_or(has_majority, |parts| parts.can_serve(&healthy)).then_some(healthy)
+    }
+
+    /// Ends the faults, so that the checkers can judge a cluster that is stuck.
+    fn give_up(&mut self, agenda: &Agenda<'_>, reason: &str) -> Result<(), InjectorError> {
+        let due = if self.is_storm { Vec::new() } else { agenda.not_begun() };
+        due.into_iter().try_for_each(|planned| self.skip(planned, reason.into()))
     }
 
     async fn handle(
@@ -242,6 +250,8 @@ impl Injector<'_> {
             }
             Some(Steering::Wait(fact)) => {
                 self.await_fact(fact, planned, stop).await?;
+                let late_ms = self.now_ms().saturating_sub(begun_ms + planned.lasts_ms);
+                self.postponed_ms += if fact == Fact::Service { late_ms } else { 0 };
                 self.saved_ms += (begun_ms + planned.lasts_ms).saturating_sub(self.now_ms());
             }
         }
@@ -277,6 +287,10 @@ impl Injector<'_> {
     fn now_ms(&self) -> u64 {
         self.elapsed().as_millis() as u64 + self.saved_ms - self.postponed_ms
     }
+}
+
+fn hides_from_clients(active: &Active) -> bool {
+    matches!(active.effect, Effect::Cut(_)) && active.injection.fault.shape == Some(CLIENTS)
 }
 
 /// The first trigger that has fired, with the number of its fault.

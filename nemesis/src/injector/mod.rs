@@ -73,6 +73,8 @@ pub struct Injector<'a> {
     postponed_ms: u64,
     /// How much earlier they are, because waits have ended before their time limits.
     saved_ms: u64,
+    /// The time since the start of the schedule at which all waits end, except that for service.
+    deadline: Duration,
     stage: steer::Stage,
     /// For each kind that was due: a fault that did not take effect, or `None` if one did.
     missing: BTreeMap<FaultKind, Option<PlannedFault>>,
@@ -88,6 +90,10 @@ pub struct Injector<'a> {
     pub may_drop_roles: bool,
     /// If the cluster has not recovered from a situation after this time, the faults end, so that the checkers can judge it.
     pub patience: Duration,
+    /// Whether an outage since this time of the run is a violation by now. That ends `wait:service`, and all faults with it.
+    pub is_outage: &'a dyn Fn(u64) -> bool,
+    /// Whether the schedule is a storm. It is left at the time limit, and nothing of its rest is due.
+    pub is_storm: bool,
 }
 
 impl<'a> Injector<'a> {
@@ -115,6 +121,7 @@ impl<'a> Injector<'a> {
             began_ns: clock.now(),
             postponed_ms: 0,
             saved_ms: 0,
+            deadline: Duration::MAX,
             stage: steer::Stage::default(),
             missing: BTreeMap::new(),
             on_line: Box::new(on_line),
@@ -123,6 +130,8 @@ impl<'a> Injector<'a> {
             waits_for_starts: false,
             patience: Duration::MAX,
             may_drop_roles: false,
+            is_outage: &|_| true,
+            is_storm: false,
         }
     }
 
@@ -143,12 +152,13 @@ impl<'a> Injector<'a> {
         {
             disks.watch_operations();
         }
+        self.deadline = if self.is_storm { limit } else { Duration::MAX };
         let done = self.follow(schedule, limit, &mut stop).await;
         self.leave(false);
         // Heal after an error, too.
         let healed = self.heal().await;
         done.and(healed)?;
-        self.catch_up(schedule, &stop).await
+        if self.is_storm { Ok(()) } else { self.catch_up(schedule, &stop).await }
     }
 
     /// Injects one fault of each kind that never took effect: there was no leader, the cluster declined it, the node was idle at

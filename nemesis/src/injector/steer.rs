@@ -34,6 +34,8 @@ const WRITES_PER_WRITE: u64 = 2;
 /// While a situation waits for a few writes, each acknowledged one brings this many extra operations. About half of them write, so the
 /// rate grows while the cluster keeps up, and an outage gets no extra load.
 const OPERATIONS_PER_WRITE: u64 = 4;
+/// A cluster serves when it has acknowledged this many writes. One may be a late answer.
+const SERVICE_WRITES: u64 = 3;
 /// A wait usually takes this share of its time limit. If no leader is known, a wait for the next one takes exactly that.
 const USUAL_SHARE: f64 = 0.35;
 
@@ -72,6 +74,8 @@ pub(super) struct Stage {
     is_just_elected: bool,
     /// Whether the latest wait of this attempt has reached its time limit.
     has_waited_in_vain: bool,
+    /// Whether `wait:service` has ended in an outage.
+    pub(super) is_stuck: bool,
     visits: Vec<Visit>,
     /// The watch for the fact of the latest attempt, and whether that has come. `None` if the nodes do not report it.
     report: Option<(TriggerWatch, bool)>,
@@ -192,6 +196,10 @@ impl Injector<'_> {
         stop: &watch::Receiver<bool>,
     ) -> Result<(), InjectorError> {
         let (admin, limit) = (self.context.admin, Duration::from_millis(planned.lasts_ms));
+        if fact == Fact::Service {
+            return self.await_service(stop).await;
+        }
+        let limit = limit.min(self.deadline.saturating_sub(self.elapsed()));
         match fact {
             Fact::Report(proof) => return self.await_report(proof, limit, stop).await,
             Fact::LogFile => return self.await_log_file(limit, stop).await,
@@ -245,7 +253,7 @@ impl Injector<'_> {
                 }
                 Fact::Writes(count) => {
                     let done = admin.acknowledged_writes() - writes;
-                    if done < count && self.stage.is_in_situation() {
+                    if done < count && (self.is_storm || self.stage.is_in_situation()) {
                         add_up_to(
                             done * if only_writes { WRITES_PER_WRITE } else { OPERATIONS_PER_WRITE },
                             &mut added,
@@ -253,7 +261,7 @@ impl Injector<'_> {
                     }
                     done >= count
                 }
-                Fact::Report(_) | Fact::LogFile => unreachable!("they have their own waits"),
+                Fact::Report(_) | Fact::LogFile | Fact::Service => unreachable!("they have their own waits"),
                 Fact::Recovery => {
                     let until = self.elapsed() + limit.saturating_sub(began.elapsed());
                     self.await_recovery(until, stop).await?
@@ -271,6 +279,29 @@ impl Injector<'_> {
         }
         if !is_met && !*stop.borrow() {
             self.stage.miss(format!("`{}` reached its time limit", planned.text()));
+        }
+        Ok(())
+    }
+
+    /// It has no time limit of its own. Nothing is owed while too few nodes are healthy, so then it does not wait.
+    async fn await_service(&mut self, stop: &watch::Receiver<bool>) -> Result<(), InjectorError> {
+        let (admin, began_ns) = (self.context.admin, self.clock.now());
+        let mut before = None;
+        for turn in 1.. {
+            sleep(POLL_INTERVAL).await;
+            self.watch_nodes().await?;
+            // The answers that arrive in the first turn may be from before the fault.
+            let is_served = admin.acknowledged_writes()
+                >= *before.get_or_insert_with(|| admin.acknowledged_writes()) + SERVICE_WRITES;
+            let has_crashed = !self.context.cluster.crashes().is_empty();
+            if is_served || has_crashed || self.healthy_majority().is_none() || *stop.borrow() {
+                break;
+            } else if (self.is_outage)(began_ns) {
+                self.stage.is_stuck = true;
+                break;
+            }
+            // A low rate may have too few writes within the limit.
+            admin.add_writes(u64::from(turn <= SERVICE_WRITES || turn % 25 == 0));
         }
         Ok(())
     }

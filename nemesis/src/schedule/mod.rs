@@ -7,6 +7,7 @@
 //! | `catalogue` | the sequences of faults that lead to rare situations |
 //! | `sequences` | adds them to a long run |
 //! | `steered` | visits the situations that a list of faults names |
+//! | `storm` | dense faults, with these situations between them |
 //! | `timed` | repeats a sequence that a list of faults gives |
 //! | [`mod@file`] | reads one from a file: `syntax` has its keys, `phases` what they mean |
 //! | [`record`] | writes any schedule as such a file |
@@ -24,6 +25,7 @@ pub mod record;
 pub mod reduce;
 mod sequences;
 pub mod steered;
+pub mod storm;
 mod syntax;
 pub mod timed;
 pub mod window;

@@ -35,8 +35,6 @@ const LOG_FILE_MS: u64 = 20_000;
 const BURST_MS: u64 = 5;
 /// Delays grow with the time of a failover, but only by this factor. Otherwise each request would time out.
 const DELAY_SCALE_MAX: f64 = 4.0;
-/// How often the sequences with fixed times may be chosen. They miss their situation more often than those that wait for facts.
-const FIXED_SHARE: f64 = 0.15;
 /// How often a first attempt uses each way. A restart works best, but it repairs much.
 const COMPACTIONS: [Compaction; 5] = [
     Compaction::ByItself,
@@ -46,35 +44,29 @@ const COMPACTIONS: [Compaction; 5] = [
     Compaction::Restart,
 ];
 /// In a second attempt, the follower misses this many times as many writes.
-pub const RETRY_FACTOR: u64 = 4;
+const RETRY_FACTOR: u64 = 4;
 /// The writes that it misses in a usual first attempt.
-pub const USUAL_WRITES: u64 = 160;
+const USUAL_WRITES: u64 = 160;
 
 /// The situations of a list, and the faults that they may use.
 #[derive(Clone)]
 pub struct Tour {
     /// Each with its entry in the list. That may have a scope, and the writes that a follower must miss.
-    situations: Vec<(Situation, FaultSpec)>,
+    pub(super) situations: Vec<(Situation, FaultSpec)>,
     allowed: Vec<FaultSpec>,
-    names: Vocabulary,
+    /// The shapes and targets that no step may have.
+    avoided: Vec<FaultSpec>,
+    pub(super) names: Vocabulary,
     nodes: usize,
-    failover_ms: u64,
-    seed: u64,
+    pub(super) failover_ms: u64,
+    pub(super) seed: u64,
     has_retries: bool,
     /// The time limits of all waits are divided by this.
     haste: u64,
 }
 
-/// One of the sequences of a situation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct SequenceId(usize);
-
 /// The attempts at one situation, each with times from 0.
-#[derive(Debug, PartialEq)]
-struct Visit {
-    sequence: SequenceId,
-    attempts: Vec<Vec<PlannedFault>>,
-}
+type Visit = Vec<Vec<PlannedFault>>;
 
 /// How one attempt makes a follower need a snapshot.
 #[derive(Clone, Copy)]
@@ -82,19 +74,6 @@ struct Effort {
     compaction: Compaction,
     /// `None` leaves the missed writes to the sequence.
     writes: Option<u64>,
-}
-
-impl SequenceId {
-    /// Whether it waits for facts. The others have fixed times.
-    pub fn is_steered(self) -> bool {
-        SEQUENCES[self.0].is_steered()
-    }
-}
-
-impl Visit {
-    fn length_ms(&self) -> u64 {
-        self.attempts.iter().map(|attempt| end_ms(attempt)).sum()
-    }
 }
 
 impl Tour {
@@ -131,6 +110,7 @@ impl Tour {
         Ok(Tour {
             situations,
             allowed,
+            avoided: Vec::new(),
             names: Vocabulary::default(),
             nodes,
             failover_ms,
@@ -140,33 +120,53 @@ impl Tour {
         })
     }
 
+    /// The situations of a storm. They choose targets and strengths by themselves, so they use no fault for which the list or the system
+    /// limits those.
+    ///
+    /// # Errors
+    /// As [`Tour::new`].
+    pub fn within_storm(
+        list: &[FaultSpec],
+        mut avoided: Vec<FaultSpec>,
+        nodes: usize,
+        failover: Duration,
+        seed: u64,
+    ) -> Result<Tour, String> {
+        // The user may ask for a whole kind that the system avoids.
+        avoided.retain(|one| one.shape.is_some() || one.target.is_some());
+        let is_open = |spec: &FaultSpec| {
+            spec.target.is_none()
+                && spec.strength.is_none()
+                && avoided.iter().all(|one| one.target.is_none() || one.kind.anywhere() != spec.kind)
+        };
+        let open = Vec::from_iter(list.iter().copied().filter(|spec| spec.steers() || is_open(spec)));
+        Ok(Tour { avoided, ..Tour::new(&open, nodes, failover, seed)? })
+    }
+
     /// The same tour for a system whose own faults have default scopes.
     #[must_use]
     pub fn with_names(self, names: Vocabulary) -> Tour {
         Tour { names, ..self }
     }
 
-    /// The same tour with only one attempt at each situation.
-    #[must_use]
-    pub fn without_retries(self) -> Tour {
-        Tour { has_retries: false, ..self }
+    /// The same tour with other sequences.
+    pub(super) fn in_round(&self, round: usize) -> Tour {
+        Tour { seed: self.seed.wrapping_add((round as u64) << 32), ..self.clone() }
     }
 
-    /// The sequence that the seed takes for a situation. `None` if none is possible.
-    pub fn sequence(&self, situation: Situation) -> Option<SequenceId> {
-        Some(self.visit(situation, situation.spec()).ok()?.sequence)
+    pub(super) fn avoids(&self, fault: &Fault) -> bool {
+        self.avoided.iter().any(|one| one.covers(&(*fault).into()))
     }
 
-    /// The longest time for one visit of each situation, and the faults that they use.
-    ///
-    /// # Errors
-    /// A line for the user, if a situation is not possible.
-    pub fn needs(&self) -> Result<(Duration, Vec<FaultSpec>), String> {
-        let visits = self.visits()?;
-        let entries = visits.iter().flat_map(|visit| &visit.attempts).flatten();
-        let is_used = |spec: &FaultSpec| entries.clone().any(|planned| allows(spec, &planned.fault));
-        let length_ms = LEAD_MS + visits.iter().map(Visit::length_ms).sum::<u64>();
-        Ok((Duration::from_millis(length_ms), self.allowed.iter().copied().filter(is_used).collect()))
+    /// The number of the sequences of a situation. It is 0 if none is possible with these nodes and faults.
+    pub fn choices(&self, situation: Situation) -> usize {
+        let all = SEQUENCES.iter().filter(|sequence| sequence.0 == situation);
+        self.attempts(situation, situation.spec()).map_or(0, |_| all.count())
+    }
+
+    /// The longest time for one visit of each situation.
+    fn length(&self) -> Result<Duration, String> {
+        Ok(Duration::from_millis(LEAD_MS + self.visits()?.iter().map(length_ms).sum::<u64>()))
     }
 
     /// As many visits as fit into `limit` if each wait takes its whole time. A short limit leaves out the second attempts, and then
@@ -175,11 +175,11 @@ impl Tour {
     /// # Errors
     /// A line for the user, if a situation is not possible or does not fit.
     pub fn schedule(&self, limit: Duration) -> Result<Schedule, String> {
-        let (needed, single) = (self.needs()?.0, self.clone().without_retries());
+        let (needed, single) = (self.length()?, Tour { has_retries: false, ..self.clone() });
         let hasty = Tour { haste: 2, ..single.clone() };
         match [self, &single, &hasty]
             .into_iter()
-            .find(|tour| tour.needs().is_ok_and(|needs| needs.0 <= limit))
+            .find(|tour| tour.length().is_ok_and(|length| length <= limit))
         {
             Some(tour) => tour.fill(limit.as_millis() as u64),
             None => Err(format!(
@@ -193,33 +193,28 @@ impl Tour {
     fn fill(&self, limit_ms: u64) -> Result<Schedule, String> {
         let (mut faults, mut at_ms, mut random) = (Vec::new(), LEAD_MS, ChaCha8Rng::seed_from_u64(self.seed));
         for visit in self.visits()?.iter().cycle() {
-            if at_ms + visit.length_ms() > limit_ms {
+            if at_ms + length_ms(visit) > limit_ms {
                 break;
             } else if faults.len() > FAULTS_MAX {
                 return Err(format!(
                     "the run would have more than {FAULTS_MAX} faults (hint: a shorter --time-limit)"
                 ));
             }
-            for attempt in &visit.attempts {
-                let (first, seed) = (faults.len(), random.random());
-                faults.extend(attempt.iter().map(|planned| PlannedFault {
-                    at_ms: at_ms + planned.at_ms,
-                    seed,
-                    ..planned.clone()
-                }));
-                // Another fault would free a node that is stuck, before the checkers have seen it.
-                faults[first].recovery_ms = Some(limit_ms);
-                at_ms += end_ms(attempt);
+            for attempt in visit {
+                let seed = random.random();
+                let attempt =
+                    Vec::from_iter(attempt.iter().map(|planned| PlannedFault { seed, ..planned.clone() }));
+                at_ms = append(&mut faults, &attempt, at_ms, limit_ms);
             }
         }
         Ok(Schedule { faults, end: Some(Anchor { at_ms, after: None }) }.in_order())
     }
 
     fn visits(&self) -> Result<Vec<Visit>, String> {
-        self.situations.iter().map(|&(situation, entry)| self.visit(situation, entry)).collect()
+        self.situations.iter().map(|&(situation, entry)| self.attempts(situation, entry)).collect()
     }
 
-    fn visit(&self, situation: Situation, entry: FaultSpec) -> Result<Visit, String> {
+    pub(super) fn attempts(&self, situation: Situation, entry: FaultSpec) -> Result<Visit, String> {
         let writes = entry.count();
         let scoped = |spec: FaultSpec| FaultSpec { kind: spec.kind.within(entry.kind.scope()), ..spec };
         let mut own =
@@ -227,23 +222,19 @@ impl Tour {
         let mut random = ChaCha8Rng::seed_from_u64(self.seed);
         random.set_stream(1 + own[0].1 as u64);
         own.shuffle(&mut random);
-        // Fixed times seldom leave a follower far enough behind.
-        if !random.random_bool(FIXED_SHARE) || situation.needs_snapshot() {
-            own.sort_by_key(|(sequence, _)| !sequence.is_steered());
-        }
         let drawn = COMPACTIONS[random.random_range(0..COMPACTIONS.len())];
         let first = Effort { compaction: writes.map_or(drawn, |_| Compaction::Restart), writes };
         let second = Effort {
             compaction: Compaction::Restart,
             writes: Some(RETRY_FACTOR * writes.unwrap_or(USUAL_WRITES)),
         };
-        let visit = |&(sequence, number): &(&Sequence, usize)| {
+        let visit = |&(sequence, _): &(&Sequence, usize)| {
             let mut attempts =
                 vec![self.expand(sequence, scoped(situation.spec()), first, random.clone())?];
-            if self.has_retries && situation.needs_snapshot() && sequence.is_steered() {
+            if self.has_retries && situation.needs_snapshot() {
                 attempts.extend(self.expand(sequence, scoped(situation.retry()), second, random.clone()));
             }
-            Some(Visit { sequence: SequenceId(number), attempts })
+            Some(attempts)
         };
         own.iter().find_map(visit).ok_or_else(|| {
             let steps = own.iter().flat_map(|(sequence, _)| &sequence.1).flat_map(Step::alternatives).flatten();
@@ -263,8 +254,7 @@ impl Tour {
         mut random: ChaCha8Rng,
     ) -> Option<Vec<PlannedFault>> {
         let steps = &sequence.1;
-        // Only some systems report events.
-        if self.nodes < sequence.nodes_min() || steps.iter().any(|step| matches!(step.3, Wait::Event(_))) {
+        if self.nodes < sequence.nodes_min() {
             return None;
         }
         let scale = (self.failover_ms as f64 / ELECTION_MS as f64).max(1.0);
@@ -290,7 +280,8 @@ impl Tour {
         let (length_ms, recovery) = (end_ms(&faults), "wait:recovery".parse::<FaultSpec>().expect("a wait"));
         faults.insert(0, PlannedFault::at(0, 0, length_ms + 1, heading.as_steering(), 0));
         faults.push(PlannedFault::at(0, length_ms + 1, self.usual_wait_ms(), recovery.as_steering(), 0));
-        Some(faults)
+        let seed = random.random();
+        Some(faults.into_iter().map(|planned| PlannedFault { seed, ..planned }).collect())
     }
 
     /// `None` if the list allows no alternative of the step, and `Some(None)` if the step is left out.
@@ -304,7 +295,8 @@ impl Tour {
         all.extend(step.is_optional().then_some(None));
         let is_possible = |fault: &Fault| {
             let has_nodes = (fault.kind.nodes_min)(fault.shape) <= self.nodes;
-            fault.steers() || has_nodes && self.allowed.iter().any(|spec| allows(spec, fault))
+            fault.steers()
+                || has_nodes && !self.avoids(fault) && self.allowed.iter().any(|spec| allows(spec, fault))
         };
         let mut fault = all.into_iter().find(|fault| fault.iter().all(is_possible))?;
         if let Some(Fault { strength: Some(Strength::Micros(micros)), .. }) = &mut fault {
@@ -337,7 +329,7 @@ impl Tour {
     }
 
     /// The time limit of a wait, and 0 for a fault.
-    fn wait_ms(&self, fault: &Fault) -> u64 {
+    pub(super) fn wait_ms(&self, fault: &Fault) -> u64 {
         match fault.steering() {
             Some(Steering::Wait(Fact::Writes(count))) => {
                 let first = count.min(USUAL_WRITES);
@@ -370,7 +362,26 @@ fn allows(spec: &FaultSpec, fault: &Fault) -> bool {
         && (spec.shape == fault.shape || spec.shape.is_none() && fault.shape != Some(CLIENTS))
 }
 
-fn end_ms(faults: &[PlannedFault]) -> u64 {
+/// Adds a part of a schedule that begins at `at_ms`, and returns its end. It first waits until the cluster has recovered: another fault
+/// would free a node that is stuck, before the checkers have seen it.
+pub(super) fn append(
+    faults: &mut Vec<PlannedFault>,
+    part: &[PlannedFault],
+    at_ms: u64,
+    recovery_ms: u64,
+) -> u64 {
+    let first = faults.len();
+    faults
+        .extend(part.iter().map(|planned| PlannedFault { at_ms: at_ms + planned.at_ms, ..planned.clone() }));
+    faults[first].recovery_ms = Some(recovery_ms);
+    at_ms + end_ms(part)
+}
+
+fn length_ms(visit: &Visit) -> u64 {
+    visit.iter().map(|attempt| end_ms(attempt)).sum()
+}
+
+pub(super) fn end_ms(faults: &[PlannedFault]) -> u64 {
     faults.iter().map(PlannedFault::latest_end).max().unwrap_or(0)
 }
 
@@ -398,7 +409,7 @@ mod tests {
             let needs_five = ["missed", "minority"].iter().any(|name| situation.to_string().ends_with(name));
             let nodes = if needs_five { 5 } else { 3 + seed as usize % 3 };
             let tour = tour(&format!("{situation},{FAULTS}"), nodes, seed).expect("a list");
-            let schedule = tour.schedule(tour.needs().expect("it is possible").0).expect("it fits");
+            let schedule = tour.schedule(tour.length().expect("it is possible")).expect("it fits");
             let settings =
                 Settings { names: names.clone(), ..Settings::new(nodes, 1, Duration::from_secs(1)) };
             let again = read(&record::write(&schedule, ""), settings);
@@ -416,7 +427,8 @@ mod tests {
             let long =
                 tour(&format!("situation:restart,situation:conflict,{FAULTS}"), 3, seed).expect("a list");
             let mut short = tour(&format!("situation:conflict,{FAULTS}"), 3, seed).expect("a list");
-            short.allowed = short.needs().expect("it is possible").1;
+            let steps = short.visits().expect("visits").concat().concat();
+            short.allowed.retain(|spec| steps.iter().any(|planned| allows(spec, &planned.fault)));
             assert!(short.allowed.len() < long.allowed.len());
             assert_eq!(short.visits().expect("visits")[0], long.visits().expect("visits")[1], "seed {seed}");
         }
@@ -427,7 +439,7 @@ mod tests {
         for seed in 0..20 {
             let tour = tour(&format!("situation:far-behind=200ops,{FAULTS}"), 3, seed).expect("a list");
             let entries = |tour_for_limit: Tour, share| {
-                let limit = tour_for_limit.needs().expect("it is possible").0.mul_f64(share);
+                let limit = tour_for_limit.length().expect("it is possible").mul_f64(share);
                 let faults = tour.schedule(limit).expect("it fits").faults;
                 let texts = Vec::from_iter(faults.iter().map(PlannedFault::text));
                 ["retry:far-behind", "wait:writes=200ops", "wait:writes=800ops", "kill:gentle"]
@@ -435,7 +447,10 @@ mod tests {
             };
             assert_eq!(entries(tour.clone(), 1.0), [true; 4], "seed {seed}");
             for share in [1.0, 0.6] {
-                assert_eq!(entries(tour.clone().without_retries(), share), [false, true, false, true]);
+                assert_eq!(
+                    entries(Tour { has_retries: false, ..tour.clone() }, share),
+                    [false, true, false, true]
+                );
             }
         }
     }

@@ -74,10 +74,9 @@ pub struct Facts {
     pub is_drawn: bool,
     /// Whether it has taken crash images, which disturb its times.
     pub has_images: bool,
-    /// Whether it was the second try of a starved run, without other runs beside it.
-    pub was_alone: bool,
     /// Whether it was starved, and its second try has proved what it had violated.
-    pub has_passed_alone: bool,
+    #[serde(rename = "has_passed_alone")]
+    pub is_refuted: bool,
     pub reached: Coverage,
     /// The errors and warnings in its logs. `None` if those were not read.
     #[serde(skip_serializing_if = "Option::is_none")]

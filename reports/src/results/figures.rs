@@ -2,7 +2,7 @@
 //!
 //! All checkers share one type, and each fills its own fields. A figure that any code reads has a field.
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::images::{FailedImage, Images};
@@ -73,9 +73,6 @@ pub struct Figures {
     /// Of `machine`: the largest share of the run for which a node has waited for a CPU.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node_cpu_wait: Option<f64>,
-    /// Of `machine`, in a run that has waited for a quiet machine: the violation that has lasted there, if any.
-    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "even_if_null")]
-    pub stuck_on_quiet_machine: Option<Option<String>>,
     /// Further figures for people and scripts. Reports show them unchanged, and no code reads them.
     #[serde(flatten)]
     pub shown: Map<String, Value>,
@@ -157,9 +154,4 @@ impl CrashPoint {
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
 fn is_zero(count: &u64) -> bool {
     *count == 0
-}
-
-/// Tells a key with `null` from a missing key.
-fn even_if_null<'d, D: Deserializer<'d>>(value: D) -> Result<Option<Option<String>>, D::Error> {
-    Option::deserialize(value).map(Some)
 }

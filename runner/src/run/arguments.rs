@@ -54,6 +54,10 @@ pub struct Arguments {
     /// Faults, such as `kill@leader,partition`, or `none` [default: kill,pause,partition, power-loss if possible, and more in runs of 45s]
     #[arg(long)]
     pub faults: Option<FaultList>,
+    /// Inject these faults densely, a few kinds at a time, as fast as the cluster makes progress
+    #[arg(long, on_or_off(), action = clap::ArgAction::Set, default_value_t, hide_default_value = true)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub storm: bool,
     /// Take the faults from this file; each run stores its own as `schedule.toml`
     #[arg(long = "schedule", value_name = "FILE.toml")]
     pub schedule_file: Option<PathBuf>,
@@ -321,7 +325,7 @@ impl Arguments {
     /// The same arguments with the faults from `file`, which also decides how long the run lasts.
     pub fn with_schedule(&self, file: &Path) -> Arguments {
         let (schedule_file, interval) = (Some(file.to_owned()), Arguments::default().interval);
-        Arguments { schedule_file, faults: None, time_limit: None, interval, ..self.clone() }
+        Arguments { schedule_file, faults: None, storm: false, time_limit: None, interval, ..self.clone() }
     }
 }
 

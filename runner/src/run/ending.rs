@@ -94,7 +94,7 @@ impl Live<'_> {
         down: &[String],
         ending: &mut Ending,
     ) {
-        let Live { plan, system, layout, workloads, ref recorder, ref quiet, ref progress, .. } = *self;
+        let Live { plan, system, layout, workloads, ref recorder, ref patience, ref progress, .. } = *self;
         // A cluster that has never served again has failed already. Its nodes would use up each further limit.
         if !recorder.has_served(healed_ns) {
             return;
@@ -121,12 +121,12 @@ impl Live<'_> {
             |node: &usize| ending.absent.iter().flatten().all(|one| one.node != layout.nodes[*node].name);
         let present = Vec::from_iter((0..layout.nodes.len()).filter(is_present));
         progress.phase.set("last reads");
-        load::finish(system, layout, workloads, recorder, keys.clone(), self.patience(ending)).await;
+        load::finish(system, layout, workloads, recorder, keys.clone(), self.read_timeout(ending)).await;
         if let Some(observer) = &self.observer {
-            ending.behind = observation::await_catching_up(observer, &present, plan, system, quiet).await;
+            ending.behind = observation::await_catching_up(observer, &present, plan, system, patience).await;
         }
         if let Some(groups) = self.groups.as_ref().filter(|_| plan.arguments.has_observer()) {
-            observation::await_groups(groups, &present, plan, system, quiet).await;
+            observation::await_groups(groups, &present, plan, system, patience).await;
         }
         let is_whole = self.start.is_none_or(|start| start.absent.is_empty());
         if plan.arguments.has_observer() && system.profile().promises.has(Promise::State) && is_whole {
@@ -157,8 +157,12 @@ impl Live<'_> {
             if is_wrong {
                 keys.add_keys().await;
             }
-            keys.read(healing.calm_ns, self.plan.arguments.longest_outage(), self.patience(&record.ending))
-                .await
+            keys.read(
+                healing.calm_ns,
+                self.plan.arguments.longest_outage(),
+                self.read_timeout(&record.ending),
+            )
+            .await
         };
         record.ending.durability =
             self.looking_after(nodes, unless(halt.by_user.clone(), reading)).await.flatten();
@@ -181,7 +185,7 @@ impl Live<'_> {
         let is_over = AtomicBool::new(false);
         let mut proving =
             std::pin::pin!(maybe_done(clients.prove_service(self.workloads, healed_ns, &is_over)));
-        self.quiet.wait(NO_RECOVERY, self.plan.arguments.longest_outage(), proving.as_mut()).await;
+        self.patience.wait(NO_RECOVERY, self.plan.arguments.longest_outage(), proving.as_mut()).await;
         // The open operations still get their outcomes.
         is_over.store(true, Relaxed);
         proving.as_mut().await;
@@ -197,11 +201,13 @@ impl Live<'_> {
         let faults = parse_ledger(&ledger).unwrap_or_default();
         let is_due =
             |node: &str| !down.iter().any(|one| one == node) && excusing_fault(node, &faults).is_none();
-        self.roll_call.call(|node| if is_due(node) { time } else { Duration::ZERO }, self.clock).await
+        self.roll_call
+            .call(|node| if is_due(node) { time } else { Duration::ZERO }, self.clock, &self.patience)
+            .await
     }
 
     /// How long reads may go without an answer.
-    fn patience(&self, ending: &Ending) -> Duration {
+    fn read_timeout(&self, ending: &Ending) -> Duration {
         match &ending.service {
             Some(proof) if !proof.unserved.is_empty() => SHORT_TIMEOUT,
             // A key that is silent for longer than the limit is a violation.

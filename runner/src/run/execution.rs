@@ -11,7 +11,7 @@ use rafture_checker::effect::Effect;
 use rafture_checker::raft::samples::Promise;
 use rafture_nemesis::admin::ClusterAdmin;
 use rafture_nemesis::clock::RunClock;
-use rafture_nemesis::cluster::{Cluster, DeadThread};
+use rafture_nemesis::cluster::{Cluster, DeadThread, SLOW_START};
 use rafture_nemesis::disk::Disks;
 use rafture_nemesis::fixed_path::FixedPath;
 use rafture_nemesis::injector::{Injector, InjectorError};
@@ -33,6 +33,7 @@ use super::history::read_history;
 use super::images::{Known, Start, Taken, fairness};
 use super::live::{Live, unless};
 use super::machine_monitor::MachineMonitor;
+use super::patience::{EXTENSION_MAX, Patience};
 use super::plan::has_inferred_leader;
 use super::record::Record;
 use super::recovery::{self, Availability};
@@ -45,6 +46,8 @@ use crate::error::Error;
 const HEAL_TIMEOUT: Duration = Duration::from_secs(180);
 /// How long the load waits for the first status of each node.
 const FIRST_STATUS_TIMEOUT: Duration = Duration::from_secs(3);
+/// `wait:service` lasts this much beyond the limit for outages, because late answers can shorten the outage that the checker sees.
+const OUTAGE_MARGIN: Duration = Duration::from_secs(1);
 /// In a run with situations, the interval is the time of a failover. A restart and its catch-up may take this many of them.
 const RESTART_INTERVALS: u32 = 5;
 
@@ -108,8 +111,19 @@ async fn phases(
     let monitor = || MachineMonitor::start(cluster.cluster.cpu_times().clone(), folder, record.clock);
     let machine = (!plan.arguments.exact).then(monitor).transpose()?;
     let (system, layout) = (Arc::clone(&cluster.system), Arc::clone(&cluster.layout));
-    let (run, writer) =
-        Live::new(plan, cluster, (&*system, &layout), workloads, folder, (record.clock, start), stop)?;
+    let patience = Patience::new(
+        machine.as_ref().map(|monitor| monitor.readings.clone()).unwrap_or_default(),
+        record.clock,
+    );
+    let (run, writer) = Live::new(
+        plan,
+        cluster,
+        (&*system, &layout),
+        workloads,
+        folder,
+        (record.clock, patience, start),
+        stop,
+    )?;
     let (load, ledger) = (run.load()?, Ledger::create(&folder.join("faults.jsonl"))?);
     let mut keys = ending::writes_once(&plan.arguments, run.system, workloads)
         .then(|| WriteOnce::new(run.system, run.layout, &run.recorder, load.operation_timeout))
@@ -149,6 +163,7 @@ async fn phases(
     let observed = run.observer.as_ref().map_or(Ok(()), Observer::finish);
     record.machine = machine.map(MachineMonitor::stop).unwrap_or_default();
     record.machine.lateness = lateness.and_then(LatenessMonitor::stop);
+    record.machine.election = plan.arguments.election_timeout_of(&*system);
     run.stop(cluster, writer, observed, healing, record)
 }
 
@@ -161,6 +176,7 @@ impl Live<'_> {
             rate: arguments.rate,
             operation_timeout: given_timeout.or(maelstrom::operation_timeout(arguments, self.workloads)?),
             seed: arguments.seed,
+            is_sparing: arguments.storm,
         })
     }
 
@@ -258,10 +274,19 @@ impl Live<'_> {
     ) -> Result<(), InjectorError> {
         let (plan, arguments) = (self.plan, &self.plan.arguments);
         let is_fatal = |dead: &DeadThread| self.is_fatal(dead);
+        let starts = nodes.starts().clone();
+        // The checker allows for a slow restart too.
+        let restart = || {
+            starts.longest_restart().map(|one| one.took).filter(|took| *took > SLOW_START).unwrap_or_default()
+        };
+        let is_outage = |since_ns| {
+            self.patience.is_over(since_ns, arguments.longest_outage() + restart() + OUTAGE_MARGIN)
+        };
         let mut injector =
             Injector::new(nodes, &self.admin, ledger, self.clock, |line: &LedgerLine| self.note_fault(line));
         injector.on_crash = arguments.fails_fast().then(|| self.halt.any.clone());
         injector.is_fatal = Some(&is_fatal);
+        (injector.is_outage, injector.is_storm) = (&is_outage, arguments.storm);
         injector.patience = arguments.longest_outage() + RESTART_INTERVALS * arguments.interval.0;
         // Only the seed has chosen these roles.
         injector.may_drop_roles = arguments.faults.is_some()
@@ -269,7 +294,8 @@ impl Live<'_> {
             && plan.unknown_role(self.system).is_none();
         injector.waits_for_starts = self.may_start_slowly() && plan.has_open_pace();
         let injecting = injector.run(&plan.schedule, plan.time_limit(), self.halt.halted.clone());
-        let result = timeout(plan.time_limit() + HEAL_TIMEOUT, injecting).await.unwrap_or_else(|_| {
+        let longest = plan.time_limit() + HEAL_TIMEOUT + EXTENSION_MAX * arguments.longest_outage();
+        let result = timeout(longest, injecting).await.unwrap_or_else(|_| {
             let late = format!("some faults were still active {HEAL_TIMEOUT:?} after the time limit");
             Err(InjectorError::Heal(late))
         });
@@ -321,7 +347,7 @@ impl Live<'_> {
                 }
             };
             // The checkers report a cluster that never serves.
-            self.quiet.wait(NO_RECOVERY, self.plan.arguments.longest_outage(), served).await;
+            self.patience.wait(NO_RECOVERY, self.plan.arguments.longest_outage(), served).await;
         };
         // A run that is halted meanwhile has given its cluster no time to recover.
         record.healed_ns =
@@ -366,8 +392,7 @@ impl Live<'_> {
         record.learners = self.observer.as_ref().map(Observer::learners).unwrap_or_default();
         record.idle.extend(self.admin.load_pauses.take());
         record.own_checks = self.checks.ended(halt.is_set());
-        (record.machine.confirmed, record.machine.extended) =
-            (self.quiet.confirmed.get(), self.quiet.extended.get());
+        record.machine.extended = self.patience.extended.get();
         let deaths = Deaths::of(cluster, clock, halt.by_user_at.get());
         note_nodes(&cluster.cluster, record);
         let disturbance = cluster.cluster.disturbance().map(str::to_owned).or(halt.shortage.take());

@@ -54,6 +54,11 @@ pub fn of_fault(fault: FaultSpec) -> Vec<String> {
     included.into_iter().flatten().map(str::to_owned).chain([kind]).collect()
 }
 
+/// Whether a fault is unfair to a system that does not sync its writes.
+pub fn needs_durability(fault: FaultSpec) -> bool {
+    fault.is("io-error") || of_fault(fault).iter().any(|kind| kind == POWER_LOSS)
+}
+
 /// The crash points that lose no data.
 pub fn killing_crash_point() -> FaultSpec {
     FaultSpec::recorded("crash-point:kill")

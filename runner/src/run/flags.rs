@@ -21,9 +21,10 @@ use crate::command_line::quoted;
 
 pub const OBSERVER: &str = "observer";
 pub const SELF_CHECKS: &str = "self-checks";
+pub const STORM: &str = "storm";
 pub const KEEP_GOING: &str = "keep-going";
 /// A schedule decides these itself.
-pub const SCHEDULED: [&str; 3] = ["faults", "time-limit", "interval"];
+pub const SCHEDULED: [&str; 4] = [STORM, "faults", "time-limit", "interval"];
 
 /// A flag of `rafture run` with one value. The value of a switch such as `--pack` is `true` or `false`.
 #[derive(Debug, Clone, PartialEq, Eq)]

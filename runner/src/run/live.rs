@@ -28,8 +28,8 @@ use super::cluster_admin::SystemAdmin;
 use super::fault_activity::FaultActivity;
 use super::images::Start;
 use super::own_checks::OwnChecks;
+use super::patience::Patience;
 use super::progress::{self, Progress};
-use super::quiet::Quiet;
 use super::roll_call::RollCall;
 use super::seen_leaders::SeenLeaders;
 use super::{RunPlan, deaths, observation};
@@ -61,7 +61,7 @@ pub(super) struct Live<'a> {
     pub(super) admin: SystemAdmin,
     pub(super) checks: OwnChecks,
     pub(super) roll_call: RollCall<'a>,
-    pub(super) quiet: Quiet<'a>,
+    pub(super) patience: Patience,
     pub(super) progress: Progress,
     pub(super) activity: FaultActivity,
     pub(super) leaders: RefCell<SeenLeaders>,
@@ -99,7 +99,7 @@ impl<'a> Live<'a> {
         (system, layout): (&'a dyn System, &'a Arc<Layout>),
         workloads: &'a [Box<dyn Workload>],
         folder: &'a Path,
-        (clock, start): (RunClock, Option<&'a Start>),
+        (clock, patience, start): (RunClock, Patience, Option<&'a Start>),
         stop: watch::Receiver<bool>,
     ) -> Result<(Live<'a>, HistoryWriter), Error> {
         let ((any, halted), (wrong_answer, has_wrong_answer)) =
@@ -134,11 +134,7 @@ impl<'a> Live<'a> {
             observer,
             checks,
             roll_call: RollCall::new(&plan.arguments, system, layout, workloads),
-            quiet: Quiet::new(
-                (!plan.arguments.exact && start.is_none()).then(|| cluster.cluster.cpu_times().clone()),
-                folder,
-                clock,
-            ),
+            patience,
             progress: Progress::default(),
             activity: FaultActivity::default(),
             leaders: RefCell::default(),

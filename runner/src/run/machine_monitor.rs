@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
-use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
@@ -17,34 +17,46 @@ use rafture_nemesis::clock::RunClock;
 use rafture_nemesis::cluster::{CpuTime, CpuTimes};
 
 use super::starvation::{Machine, Reading, Usage};
+use crate::workers::NO_PANIC;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Two threads, because a sync can hang for seconds. Each ends when its sender is dropped.
 pub(super) struct MachineMonitor {
     stop: [Sender<()>; 2],
-    readings: JoinHandle<Vec<Reading>>,
-    syncs: JoinHandle<io::Result<Vec<Range<u64>>>>,
+    threads: [JoinHandle<()>; 2],
+    pub(super) readings: Readings,
+}
+
+/// What was measured so far. All clones share one state.
+#[derive(Clone, Default)]
+pub(super) struct Readings(Arc<Mutex<Machine>>);
+
+impl Readings {
+    pub(super) fn lock(&self) -> MutexGuard<'_, Machine> {
+        self.0.lock().expect(NO_PANIC)
+    }
 }
 
 impl MachineMonitor {
     /// Begins to measure. The disk is the one with `folder`.
     pub(super) fn start(nodes: CpuTimes, folder: &Path, clock: RunClock) -> io::Result<MachineMonitor> {
         let file = tempfile::tempfile_in(folder)?;
-        let ((stop_readings, readings), (stop_syncs, syncs)) = (mpsc::channel(), mpsc::channel());
-        let named = |name: &str| thread::Builder::new().name(name.into());
-        Ok(MachineMonitor {
-            stop: [stop_readings, stop_syncs],
-            readings: named("machine").spawn(move || read(&nodes, clock, &readings))?,
-            syncs: named("syncs").spawn(move || sync(&file, clock, &syncs))?,
-        })
+        let ((stop_reads, reads), (stop_syncs, syncs)) = (mpsc::channel(), mpsc::channel());
+        let (named, readings) = (|name: &str| thread::Builder::new().name(name.into()), Readings::default());
+        let (of_cpus, of_disk) = (readings.clone(), readings.clone());
+        let threads = [
+            named("machine").spawn(move || read(&nodes, clock, &reads, &of_cpus))?,
+            named("syncs").spawn(move || sync(&file, clock, &syncs, &of_disk))?,
+        ];
+        Ok(MachineMonitor { stop: [stop_reads, stop_syncs], threads, readings })
     }
 
-    /// Ends the measurement. If a sync has failed, the result has no syncs.
+    /// Ends the measurement.
     pub(super) fn stop(self) -> Machine {
         drop(self.stop);
-        let syncs = self.syncs.join().ok().and_then(Result::ok).unwrap_or_default();
-        Machine { readings: self.readings.join().unwrap_or_default(), syncs, ..Machine::default() }
+        self.threads.into_iter().for_each(|thread| drop(thread.join()));
+        std::mem::take(&mut self.readings.lock())
     }
 }
 
@@ -52,28 +64,24 @@ fn waits(stop: &Receiver<()>) -> bool {
     stop.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout)
 }
 
-/// Syncs a file again and again. Returns the time of each sync.
-fn sync(file: &File, clock: RunClock, stop: &Receiver<()>) -> io::Result<Vec<Range<u64>>> {
-    let mut syncs = Vec::new();
+/// Syncs a file again and again, until that fails.
+fn sync(file: &File, clock: RunClock, stop: &Receiver<()>, readings: &Readings) {
     while waits(stop) {
         let start = clock.now();
-        file.write_all_at(&[1], 0)?;
-        file.sync_all()?;
-        syncs.push(start..clock.now());
+        if file.write_all_at(&[1], 0).and_then(|()| file.sync_all()).is_err() {
+            return;
+        }
+        readings.lock().syncs.push(start..clock.now());
     }
-    Ok(syncs)
 }
 
-fn read(nodes: &CpuTimes, clock: RunClock, stop: &Receiver<()>) -> Vec<Reading> {
-    let (mut before, mut readings) = (Counters::now(nodes, clock), Vec::new());
-    loop {
-        let goes_on = waits(stop);
+fn read(nodes: &CpuTimes, clock: RunClock, stop: &Receiver<()>, readings: &Readings) {
+    let (mut before, mut goes_on) = (Counters::now(nodes, clock), true);
+    while goes_on {
+        goes_on = waits(stop);
         let now = Counters::now(nodes, clock);
-        readings.push(now.since(&before));
+        readings.lock().readings.push(now.since(&before));
         before = now;
-        if !goes_on {
-            return readings;
-        }
     }
 }
 

@@ -26,7 +26,7 @@
 //! | `parts` | the same for a cluster with kinds of nodes or groups |
 //! | `progress`, `fault_activity` | the progress line, and whether faults are active |
 //! | `machine_monitor`, `starvation` | what the machine does to the run, and which slowness that explains |
-//! | `quiet` | a stuck cluster in a night waits for a quiet machine |
+//! | `patience` | how long a run waits for a stuck cluster on a busy machine |
 //! | `recovery` | probe writes, and what else recovery times are made of |
 //! | `roll_call` | whether each node is back in the end |
 //! | `observation` | the observer, which asks each node for its state |
@@ -62,13 +62,13 @@ mod observation;
 mod own_checks;
 pub mod packages;
 mod parts;
+mod patience;
 mod plan;
 mod plan_file;
 pub mod process;
 pub mod program;
 mod progress;
 mod proofs;
-pub mod quiet;
 mod record;
 mod recovery;
 mod restart;
@@ -110,7 +110,7 @@ pub use arguments::{Arguments, Arguments as RunArguments, Keep, read_text};
 pub use embedded::assert_valid;
 pub use fault_list::{FaultList, ListedFault};
 pub use flags::Switch;
-pub use flags::{KEEP_GOING, OBSERVER, SELF_CHECKS};
+pub use flags::{KEEP_GOING, OBSERVER, SELF_CHECKS, STORM};
 pub use plan::RunPlan;
 pub use plan::{SCHEDULE_FILE, SHRUNK_FILE};
 pub use sensitive::clean_up;

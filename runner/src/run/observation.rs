@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::cluster::TestCluster;
-use super::quiet::Quiet;
+use super::patience::Patience;
 use super::{Arguments, RunPlan, preview_layout};
 use crate::error::Error;
 
@@ -91,7 +91,7 @@ pub(super) async fn await_catching_up(
     nodes: &[usize],
     plan: &RunPlan,
     system: &dyn System,
-    quiet: &Quiet<'_>,
+    patience: &Patience,
 ) -> Vec<String> {
     let Some(goal) = observer.progress().filter(|_| system.profile().promises.has(Promise::CatchUp)) else {
         return Vec::new();
@@ -101,11 +101,7 @@ pub(super) async fn await_catching_up(
             sleep(Duration::from_millis(20)).await;
         }
     };
-    let least = || nodes.iter().map(|&node| observer.common_progress(&[node])).min();
-    let before = least();
-    quiet.wait(Promise::CatchUp.name(), catch_up_limit(&plan.arguments, system) * 3 / 2, waiting).await;
-    // A node that makes progress is not stuck.
-    quiet.confirmed.set(quiet.confirmed.get().filter(|_| least() == before));
+    patience.wait(Promise::CatchUp.name(), catch_up_limit(&plan.arguments, system) * 3 / 2, waiting).await;
     let behind = |&node: &usize| {
         let own = observer.common_progress(&[node]).filter(|&own| own < goal)?;
         Some(format!("n{} was still at entry {own} of {goal} when the run ended", node + 1))
@@ -119,7 +115,7 @@ pub(super) async fn await_groups(
     nodes: &[usize],
     plan: &RunPlan,
     system: &dyn System,
-    quiet: &Quiet<'_>,
+    patience: &Patience,
 ) {
     if !groups.for_checks().iter().any(|group| group.promises.has(Promise::CatchUp)) {
         return;
@@ -129,7 +125,7 @@ pub(super) async fn await_groups(
             sleep(Duration::from_millis(50)).await;
         }
     };
-    quiet.wait(Promise::CatchUp.name(), catch_up_limit(&plan.arguments, system) * 3 / 2, waiting).await;
+    patience.wait(Promise::CatchUp.name(), catch_up_limit(&plan.arguments, system) * 3 / 2, waiting).await;
 }
 
 /// The answers about one group, or those of a cluster without groups.

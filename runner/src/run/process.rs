@@ -42,8 +42,6 @@ pub struct RunProcess {
     pub is_disposable: bool,
     /// A night has chosen it, so its crash images get only a share of its CPU time, and are not owed.
     pub is_drawn: bool,
-    /// The lock with which it may ask for a [quiet](super::quiet) machine.
-    pub quiet: Option<PathBuf>,
 }
 
 impl RunProcess {
@@ -86,7 +84,6 @@ impl RunProcess {
             .env(PARENT_VARIABLE, std::process::id().to_string())
             .envs(self.is_disposable.then_some((DISPOSABLE_VARIABLE, "1")))
             .envs(self.is_drawn.then_some((DRAWN_VARIABLE, "1")))
-            .envs(self.quiet.iter().map(|lock| (super::quiet::VARIABLE, lock)))
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(File::create(&self.log)?)

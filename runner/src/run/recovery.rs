@@ -29,7 +29,7 @@ pub(super) fn allows_other_writes(arguments: &Arguments) -> bool {
     !arguments.exact && arguments.checks.is_none() && !arguments.system.is_maelstrom()
 }
 
-/// `None` if the run has no probes. In a situation, the write that gets lost must be one of the history.
+/// `None` if the run has no probes. In a situation or a storm, the write that gets lost must be one of the history.
 pub(super) fn probes<'a>(
     RunPlan { arguments, schedule, .. }: &RunPlan,
     system: &'a dyn System,
@@ -37,7 +37,7 @@ pub(super) fn probes<'a>(
 ) -> Option<Probes<'a>> {
     let is_idle = arguments.rate.map_or(arguments.concurrency == "1", |rate| rate <= IDLE_RATE);
     let has_situations = schedule.faults.iter().any(|planned| planned.fault.is_situation());
-    if is_idle || has_situations || !allows_other_writes(arguments) {
+    if is_idle || has_situations || arguments.storm || !allows_other_writes(arguments) {
         return None;
     }
     // A program of the user may know no other requests than those of its workload.

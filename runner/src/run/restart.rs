@@ -63,7 +63,7 @@ impl Live<'_> {
         let load = Load { concurrency: 2 * workloads.len().max(count), rate: None, ..load.clone() };
         let clients = load::drive_clients((&load, past), system, layout, workloads, recorder, ended);
         let serving = async {
-            let serving = self.quiet.wait(NO_RECOVERY, limit, self.await_answers());
+            let serving = self.patience.wait(NO_RECOVERY, limit, self.await_answers());
             record.healed_ns = self
                 .looking_after(nodes, unless(self.halt.halted.clone(), serving))
                 .await

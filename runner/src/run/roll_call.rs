@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use super::Arguments;
+use super::patience::Patience;
 
 /// How long a node may take for one answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -35,6 +36,8 @@ pub(super) struct Absent {
     pub(super) node: String,
     /// When it was asked, in nanoseconds since the start of the run.
     pub(super) asked: Range<u64>,
+    /// The time that it had to get. On a busy machine, it is asked for longer.
+    pub(super) limit: Option<Duration>,
     /// What the last question got.
     pub(super) got: String,
     /// False if a healthy node may give the same refusal, for all that is known.
@@ -110,15 +113,26 @@ impl<'a> RollCall<'a> {
     }
 
     /// Asks each node until it answers, or until its time is over. Each is asked at least once.
-    pub(super) async fn call(&self, time_of: impl Fn(&str) -> Duration, clock: RunClock) -> Vec<Absent> {
+    pub(super) async fn call(
+        &self,
+        time_of: impl Fn(&str) -> Duration,
+        clock: RunClock,
+        patience: &Patience,
+    ) -> Vec<Absent> {
         let of_node = async |node: usize| {
             let (name, from_ns) = (&self.layout.nodes[node].name, clock.now());
-            let deadline = Instant::now() + time_of(name);
+            let limit = time_of(name);
             loop {
-                let is_last = Instant::now() >= deadline;
+                let is_last = patience.is_over(from_ns, limit);
                 let (got, is_certain) = self.ask(node).await.err()?;
                 if is_last || !is_certain {
-                    return Some(Absent { node: name.clone(), asked: from_ns..clock.now(), got, is_certain });
+                    return Some(Absent {
+                        node: name.clone(),
+                        asked: from_ns..clock.now(),
+                        limit: Some(limit),
+                        got,
+                        is_certain,
+                    });
                 }
                 sleep(PAUSE).await;
             }

@@ -20,6 +20,13 @@ const STARVED: f64 = 0.25;
 /// No recovery needs more steps one after the other. So threads that wake up 10 ms late explain 10 s, but not a minute.
 const LATE_STEPS: f64 = 1000.0;
 
+/// An election needs about this many steps within its timeout.
+const ELECTION_STEPS: f64 = 10.0;
+/// The election timeout of a system that does not say it.
+const USUAL_ELECTION: Duration = Duration::from_millis(500);
+/// During a run, the latest reading is at most this old.
+const READING_NS: u64 = 600_000_000;
+
 /// What some threads did in a reading, in CPUs: 1 is one thread all the time.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Usage {
@@ -50,8 +57,9 @@ pub(super) struct Machine {
     /// The syncs of a file on the real disk, in the order of time.
     pub(super) syncs: Vec<Range<u64>>,
     pub(super) lateness: Option<Lateness>,
-    /// As in [`super::quiet::Quiet`].
-    pub(super) confirmed: Option<&'static str>,
+    /// The longest election timeout, if it is known.
+    pub(super) election: Option<Duration>,
+    /// As in [`super::patience::Patience`].
     pub(super) extended: Option<&'static str>,
 }
 
@@ -90,6 +98,16 @@ impl Reading {
         self.nodes.iter().map(|node| node.ran).sum()
     }
 
+    /// The share of the time in which these threads have waited for other programs. They also wait for each other, which excuses nothing.
+    fn taken_from(&self, threads: Usage) -> f64 {
+        let ours = self.nodes_ran() + self.suite.ran;
+        if self.others < OTHERS_MIN {
+            0.0
+        } else {
+            threads.waited.min(1.0) * self.others / (self.others + ours)
+        }
+    }
+
     /// Whether the nodes themselves keep the CPUs busy.
     fn nodes_spin(&self) -> bool {
         self.nodes_ran() >= SPINNING.max(self.others) || self.nodes.iter().any(|node| node.ran >= SPINNING)
@@ -102,27 +120,46 @@ impl Machine {
         self.lateness.is_some_and(Lateness::is_overload) || self.starved(&(0..u64::MAX)) >= STARVED
     }
 
-    /// Whether nothing has starved the cluster. Nodes that spin never count as starved, so they need half of the CPUs for themselves.
-    pub(super) fn is_quiet(&self) -> bool {
-        let all = 0..u64::MAX;
-        let has_room = self.mean(&all, |reading| reading.others) < crate::workers::processors() as f64 / 2.0;
-        self.starved(&all) < STARVED && (has_room || !self.readings.iter().any(Reading::nodes_spin))
-    }
-
     /// What the machine did to the cluster in `time`, if that explains why the cluster needed more than `limit`. It explains nothing if
-    /// `time` has a calm part of that length.
+    /// the cluster has had its `limit` apart from the time that the machine has taken.
     pub(super) fn excuse(&self, time: &Range<u64>, limit: Duration) -> Option<String> {
-        let time = &(time.start..time.end.min(self.readings.last().map_or(0, |last| last.time.end)));
-        let limit_ns = limit.min(Duration::from_nanos(time.end.saturating_sub(time.start))).as_nanos() as u64;
-        let starts = self.during(time).iter().map(|reading| reading.time.start.max(time.start));
-        let mut parts =
-            starts.map(|start| start..start + limit_ns).filter(|part| part.end <= time.end).peekable();
-        if parts.peek().is_some() && parts.all(|part| self.starved(&part) >= STARVED) {
+        let length = Duration::from_nanos(
+            time.end.min(self.readings.last()?.time.end + READING_NS).saturating_sub(time.start),
+        );
+        if length.mul_f64(1.0 - self.mean(time, |reading| self.taken(reading))) >= limit {
+            return self.lateness_excuse(time, limit).filter(|_| self.disturbs_elections());
+        } else if self.starved(time) >= STARVED {
             let share = |want| self.mean(time, |reading| f64::from(self.lacks(want, reading)));
             let shares = WANTS.into_iter().rev().map(|(want, text)| (share(want), text));
             let (share, text) = shares.max_by(|one, other| one.0.total_cmp(&other.0))?;
             return Some(format!("in {:.0} % of that time, {text}", 100.0 * share));
         }
+        self.lateness_excuse(time, limit)
+    }
+
+    /// The share of a reading in which the cluster could not work.
+    fn taken(&self, reading: &Reading) -> f64 {
+        let has_stalled =
+            [Want::Disk, Want::Memory, Want::Time].into_iter().any(|want| self.lacks(want, reading));
+        if has_stalled {
+            1.0
+        } else {
+            reading
+                .nodes
+                .iter()
+                .chain([&reading.suite])
+                .map(|one| reading.taken_from(*one))
+                .fold(0.0, f64::max)
+        }
+    }
+
+    /// Whether threads wake up so late that elections can fail again and again, although the nodes get their work done.
+    fn disturbs_elections(&self) -> bool {
+        let election_ms = self.election.unwrap_or(USUAL_ELECTION).as_secs_f64() * 1e3;
+        self.lateness.is_some_and(|lateness| ELECTION_STEPS * lateness.p99_ms >= election_ms)
+    }
+
+    fn lateness_excuse(&self, time: &Range<u64>, limit: Duration) -> Option<String> {
         // Nodes that spin make other threads late, too.
         let do_nodes_spin = self.mean(time, |reading| f64::from(reading.nodes_spin())) >= 0.5;
         let lateness = self.lateness.filter(|lateness| lateness.is_overload() && !do_nodes_spin)?;
@@ -168,7 +205,10 @@ impl Machine {
     fn lacks(&self, want: Want, reading: &Reading) -> bool {
         let is_by_others = reading.others >= OTHERS_MIN && !reading.nodes_spin();
         match want {
-            Want::NodeCpu => is_by_others && reading.nodes.iter().any(|node| node.is_starved()),
+            Want::NodeCpu => reading
+                .nodes
+                .iter()
+                .any(|node| is_by_others && node.is_starved() || reading.taken_from(*node) >= STARVED),
             Want::SuiteCpu => is_by_others && reading.suite.is_starved(),
             Want::Disk => {
                 let later = &self.syncs[self.syncs.partition_point(|sync| sync.end <= reading.time.start)..];
@@ -187,7 +227,7 @@ pub(super) mod tests {
 
     const SECOND: u64 = 1_000_000_000;
     const IDLE: Usage = Usage { ran: 0.01, waited: 0.01 };
-    const WAITING: Usage = Usage { ran: 0.05, waited: 0.6 };
+    const WAITING: Usage = Usage { ran: 0.02, waited: 0.95 };
 
     /// A minute with three nodes. In `seconds`, each has this usage, and other programs use this many CPUs.
     fn machine(seconds: Range<u64>, node: Usage, others: f64) -> Machine {
@@ -213,12 +253,22 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn starvation_excuses_an_outage_unless_a_calm_part_is_too_long_by_itself() {
+    fn starvation_excuses_an_outage_until_the_cluster_has_had_its_limit_in_spite_of_it() {
         let expected = "in 100 % of that time, the nodes had to wait for a CPU";
         assert_eq!(excuse(&starving(10..40)).as_deref(), Some(expected));
         assert!(excuse(&starving(10..35)).is_some());
         assert_eq!(excuse(&starving(10..25)), None);
         assert_eq!(excuse(&starving(40..60)), None);
+        // These nodes wait for each step, but are idle for most of the time.
+        assert_eq!(excuse(&machine(0..60, Usage { ran: 0.05, waited: 0.4 }, 1.8)), None);
+    }
+
+    #[test]
+    fn nodes_that_keep_their_share_of_the_cpus_busy_are_excused_by_the_share_of_the_others() {
+        let beside_others = machine(0..60, Usage { ran: 0.3, waited: 1.0 }, 1.1);
+        let is_excused =
+            |seconds| beside_others.excuse(&(0..seconds * SECOND), Duration::from_secs(10)).is_some();
+        assert_eq!([15, 30].map(is_excused), [true, false]);
     }
 
     #[test]
@@ -228,7 +278,7 @@ pub(super) mod tests {
 
     #[test]
     fn nodes_that_spin_are_not_excused_by_the_delays_that_they_cause() {
-        let lateness = Some(Lateness { p99_ms: 30.0, max_ms: 90.0 });
+        let lateness = Some(Lateness { p99_ms: 60.0, max_ms: 90.0 });
         assert_eq!(
             excuse(&Machine { lateness, ..machine(0..60, Usage { ran: 0.3, waited: 0.7 }, 0.05) }),
             None
@@ -237,11 +287,14 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn late_threads_do_not_explain_an_outage_of_any_length() {
-        let late =
-            Machine { lateness: Some(Lateness { p99_ms: 15.0, max_ms: 90.0 }), ..machine(0..0, IDLE, 0.0) };
-        let is_excused = |limit_s| late.excuse(&(0..60 * SECOND), Duration::from_secs(limit_s)).is_some();
-        assert_eq!([10, 50].map(is_excused), [true, false]);
+    fn late_threads_explain_an_outage_only_if_they_disturb_elections_and_not_for_any_limit() {
+        let is_excused = |(election_ms, limit_s)| {
+            let (lateness, election) =
+                (Some(Lateness { p99_ms: 15.0, max_ms: 90.0 }), Some(Duration::from_millis(election_ms)));
+            let late = Machine { lateness, election, ..machine(0..0, IDLE, 0.0) };
+            late.excuse(&(0..60 * SECOND), Duration::from_secs(limit_s)).is_some()
+        };
+        assert_eq!([(100, 10), (100, 50), (1000, 10)].map(is_excused), [true, false, false]);
     }
 
     #[test]

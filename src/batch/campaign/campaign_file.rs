@@ -118,9 +118,8 @@ pub(crate) struct Cell {
     pub(super) system: String,
     /// The arguments of `rafture run`, or of `rafture sim`.
     pub(crate) arguments: Vec<String>,
-    /// These two are as in [`crate::run::process::RunProcess`].
+    /// As in [`crate::run::process::RunProcess`].
     pub(super) is_disposable: bool,
-    pub(super) quiet: Option<std::path::PathBuf>,
 }
 
 /// Reads a campaign file, and installs the versions that it names. So a missing one stops the campaign before its first run.

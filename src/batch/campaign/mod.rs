@@ -376,7 +376,6 @@ impl CampaignRun<'_> {
         let process = RunProcess {
             is_disposable: cell.is_disposable,
             is_drawn: self.campaign.is_exploring,
-            quiet: cell.quiet.clone(),
             ..child("run", arguments, self.folder.log(key))?
         };
         let must_stop = || {

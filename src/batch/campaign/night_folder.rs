@@ -98,11 +98,20 @@ pub(super) struct NightFolder {
     _lock: Flock<File>,
 }
 
+/// The title of a drawn run names at most so many faults.
+const NAMED_FAULTS_MAX: usize = 3;
+
 impl Cell {
     /// The cell of a drawn run, without its arguments.
     pub(super) fn drawn(index: usize, run: &Arguments) -> Cell {
         let nodes = rafture_reports::counted(run.nodes as u64, "node");
-        let faults = run.faults.as_ref().map(ToString::to_string).unwrap_or_default();
+        let faults = run.faults.iter().flat_map(|list| list.iter()).filter(|one| !one.spec.steers());
+        let mut faults = Vec::from_iter(faults.map(|one| one.spec.to_string()));
+        if faults.len() > NAMED_FAULTS_MAX {
+            faults = vec![format!("{} kinds of faults", faults.len())];
+        }
+        let faults = if faults.is_empty() { "none".into() } else { faults.join(",") };
+        let faults = if run.storm { format!("storm of {faults}") } else { faults };
         Cell {
             index,
             title: format!("{} · {nodes} · {faults}", run.workload),

@@ -14,9 +14,9 @@ use super::answer::Observation;
 use super::recipe::StoredFailure;
 use crate::batch::triage::{accepting_line, lines_for};
 use crate::error::Error;
+use crate::run::Arguments;
 use crate::run::features;
 use crate::run::history::read_history;
-use crate::run::{Arguments, quiet};
 
 /// A read has missed a write, and the run has no evidence for one of the [`MISSED_WRITES`].
 const LOST_OR_STALE: &str = "history/lost-or-stale";
@@ -37,8 +37,6 @@ pub(super) struct Run<'a> {
     pub(super) faults: &'a [FaultSpan],
     /// Its verdict for people.
     pub(super) sentence: &'a str,
-    /// Whether it ran beside other clusters on an overloaded machine.
-    pub(super) was_crowded: bool,
     /// Whether the comparison has told it to stop.
     pub(super) is_stopped: bool,
 }
@@ -93,14 +91,9 @@ impl Question<'_> {
         let lines = lines_for(&all, self.accepted);
         // A stopped run had no time to tell a lost write from a stale read, and one of them may be accepted.
         all.retain(|one| !run.is_stopped || one.signature() != LOST_OR_STALE);
-        let with_role = |mut found: Violation| {
+        let with_role = |found: Violation| {
             let is_accepted = accepting_line(&found, &features, &lines).is_some();
             let role = self.role(&found, is_accepted);
-            // The old build is known to have the failure.
-            let is_expected = run.side == Side::Old && role == Role::Failure;
-            if !is_expected && run.was_crowded {
-                quiet::doubt_time_limits(run.results, std::slice::from_mut(&mut found));
-            }
             (found, role)
         };
         all.into_iter().map(with_role).collect()

@@ -49,9 +49,7 @@ type Pair = [Option<Observation>; 2];
 
 /// Adds runs to `comparison`, and gives it its answer.
 pub(super) fn make(comparison: Evidence, setup: &Setup<'_>) -> Result<Comparison, Error> {
-    let mut gate = Gate::new(workers::processors() as f64 / 2.0, setup.has_fixed_jobs);
-    // A folder can be locked like a file.
-    gate.quiet = Some(setup.folder.into());
+    let gate = Gate::new(workers::processors() as f64 / 2.0, setup.has_fixed_jobs);
     let pairs = Pairs {
         setup,
         gate,
@@ -147,11 +145,8 @@ impl Pairs<'_> {
             &[changes, &[Flag::new("name", side.name()), Flag::new("keep", "all")]].concat(),
         )?;
         let log = store.join(format!("{}-{number}.log", side.name()));
-        let process = RunProcess {
-            is_disposable: !keeps_runs,
-            quiet: self.gate.quiet.clone(),
-            ..child("run", flags::words(&flags::of(&run)), log)?
-        };
+        let process =
+            RunProcess { is_disposable: !keeps_runs, ..child("run", flags::words(&flags::of(&run)), log)? };
         let (results, _) = process.run_until(&|| self.must_stop())?;
         let _ = fs::remove_file(&process.log);
         let is_stopped = self.must_stop();
@@ -167,14 +162,12 @@ impl Pairs<'_> {
         let folder = RunFolder::open(store.join(&results.name).join(&results.run))?;
         let faults = folder.faults()?;
         let Entry { is_overloaded, sentence, .. } = Entry::of(0, String::new(), &results);
-        let was_crowded = is_overloaded && self.setup.runner.jobs > 1;
         let ended = Run {
             side,
             arguments: &run,
             results: &results,
             faults: &faults,
             sentence: &sentence,
-            was_crowded,
             is_stopped,
         };
         let seen = question.observe(&ended, &folder)?;

@@ -64,6 +64,8 @@ pub struct Load {
     pub operation_timeout: Option<Duration>,
     /// Decides which operations are sent, and when.
     pub seed: u64,
+    /// Whether outages are so frequent that the clients must be sparing in them, although that hides when exactly an outage ends.
+    pub is_sparing: bool,
 }
 
 /// What the clients were meant to do, and did not do in time or at all.
@@ -155,7 +157,7 @@ pub async fn drive_clients(
         }
         let mut client = client_for(system, &*workloads[workload], layout, route);
         // One writer and one reader see the end of an outage at once. The retries of hundreds would starve the nodes that recover.
-        if number >= 2 || load.rate >= Some(FREQUENT_RATE) {
+        if number >= 2 || load.is_sparing || load.rate >= Some(FREQUENT_RATE) {
             client.allow_backoff();
         }
         Worker {
@@ -174,7 +176,13 @@ pub async fn drive_clients(
             keys: BTreeMap::new(),
         }
     };
-    let schedule = load.rate.map(|rate| Schedule { rate, seed: load.seed, clients_min, clients_max });
+    let schedule = load.rate.map(|rate| Schedule {
+        rate,
+        seed: load.seed,
+        clients_min,
+        clients_max,
+        is_sparing: load.is_sparing,
+    });
     let workers = run(load, schedule, recorder, &worker, stop).await;
     let keys_of = |workload| past.keys(workload).map(|(key, _)| key.clone()).collect();
     Clients { workers, recorders, earlier_keys: (0..workloads.len()).map(keys_of).collect() }

@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
 use super::{CLIENTS_MAX, Worker};
-use crate::recorder::Recorder;
+use crate::recorder::{Counts, Recorder};
 
 /// An operation that has waited this long for a client is left out. Otherwise the queue could grow without end, and
 /// a cluster that has recovered would get only operations from the time of its outage.
@@ -24,6 +24,11 @@ const REGULARS: usize = 64;
 /// operation, and that costs the node and us more than the operation.
 const REGULAR_RATE: f64 = 4.0;
 
+/// The [`Brake`] acts after this time, unless the load is sparing. It looks at the outcomes of each interval, and then leaves this gap.
+const BRAKE_DELAY: Duration = Duration::from_secs(3);
+const BRAKE_INTERVAL: Duration = Duration::from_millis(200);
+const BRAKED_GAP: Duration = Duration::from_millis(25);
+
 /// When operations start, and how many clients there are for them.
 pub(super) struct Schedule {
     /// Operations per second.
@@ -33,11 +38,43 @@ pub(super) struct Schedule {
     pub(super) clients_min: usize,
     /// More clients are made while all are busy, up to this number.
     pub(super) clients_max: usize,
+    /// See [`super::Load::is_sparing`].
+    pub(super) is_sparing: bool,
+}
+
+/// Limits the operations while nearly all of them fail. Each timeout costs a connection, and on a busy machine these connections alone
+/// can keep a correct cluster from recovering.
+struct Brake {
+    /// How long most operations must fail before it acts.
+    delay: Duration,
+    /// When the outcomes were last counted, and their numbers then.
+    counted: (Instant, Counts),
+    failing_since: Option<Instant>,
+    admitted: Instant,
+}
+
+impl Brake {
+    fn new(delay: Duration, now: Instant) -> Brake {
+        Brake { delay, counted: (now, Counts::default()), failing_since: None, admitted: now }
+    }
+
+    fn admits(&mut self, now: Instant, counts: impl FnOnce() -> Counts) -> bool {
+        if now - self.counted.0 >= BRAKE_INTERVAL {
+            let (counts, (since, before)) = (counts(), self.counted);
+            let (ok, others) = (counts.ok - before.ok, counts.fail + counts.info - before.fail - before.info);
+            self.failing_since = (ok == 0 || 10 * ok < others).then(|| self.failing_since.unwrap_or(since));
+            self.counted = (now, counts);
+        }
+        let is_braking = self.failing_since.is_some_and(|since| now - since >= self.delay);
+        let is_admitted = !is_braking || now - self.admitted >= BRAKED_GAP;
+        self.admitted = if is_admitted { now } else { self.admitted };
+        is_admitted
+    }
 }
 
 /// Runs until `stop` is true and every open operation has ended. Returns all clients.
 pub(super) async fn run(
-    Schedule { rate, seed, clients_min, clients_max }: Schedule,
+    Schedule { rate, seed, clients_min, clients_max, is_sparing }: Schedule,
     recorder: &Recorder,
     new_worker: impl Fn(usize) -> Worker,
     mut stop: watch::Receiver<bool>,
@@ -60,6 +97,7 @@ pub(super) async fn run(
     let (mut next_ns, mut next) = (recorder.now(), Instant::now());
     // Whether the loop is behind its schedule because it had to wait for a client.
     let mut is_behind = false;
+    let mut brake = Brake::new(if is_sparing { Duration::ZERO } else { BRAKE_DELAY }, next);
     loop {
         is_behind &= next < Instant::now();
         let (is_extra, should_write) = tokio::select! {
@@ -82,6 +120,9 @@ pub(super) async fn run(
             (next, next_ns) = (due + gap, due_ns + gap.as_nanos() as u64);
         }
         if recorder.is_load_paused() {
+            continue;
+        } else if !is_extra && !brake.admits(Instant::now(), || recorder.counts()) {
+            recorder.note_gap(|gaps| gaps.left_out += u64::from(!is_sparing));
             continue;
         }
         while let Ok(worker) = freed.try_recv() {
@@ -244,6 +285,24 @@ mod tests {
         assert_eq!(Vec::from_iter(order), [0, 1001, 3, 2]);
     }
 
+    #[test]
+    fn few_operations_start_while_nearly_all_fail_and_all_again_when_they_succeed() {
+        let (began, mut counts) = (Instant::now(), Counts::default());
+        let mut brake = Brake::new(Duration::from_secs(1), began);
+        // One operation is due in each millisecond. In the seconds 1 to 3, only one in a hundred succeeds.
+        let of_second = |second: u64| {
+            let is_started = |ms: &u64| {
+                let is_started = brake.admits(began + Duration::from_millis(*ms), || counts);
+                let is_ok = !(1..4).contains(&second) || (counts.ok + counts.info) % 100 == 0;
+                *(if is_ok { &mut counts.ok } else { &mut counts.info }) += u64::from(is_started);
+                is_started
+            };
+            (1000 * second..1000 * (second + 1)).filter(is_started).count()
+        };
+        let started = Vec::from_iter((0..6).map(of_second));
+        assert!(started[..2] == [1000, 1000] && started[2] <= 40 && started[5] == 1000, "{started:?}");
+    }
+
     #[tokio::test]
     async fn extra_operations_do_not_wait_for_the_schedule() {
         let (recorder, (stop, stopped)) = (Recorder::new(Arc::new(|| 0)), watch::channel(false));
@@ -254,7 +313,8 @@ mod tests {
             }
             stop.send_replace(true);
         };
-        let schedule = Schedule { rate: 1e-6, seed: 1, clients_min: 2, clients_max: CLIENTS_MAX };
+        let schedule =
+            Schedule { rate: 1e-6, seed: 1, clients_min: 2, clients_max: CLIENTS_MAX, is_sparing: false };
         let both = async {
             tokio::join!(run(schedule, &recorder, |number| worker(number, &recorder), stopped), served)
         };
@@ -276,7 +336,8 @@ mod tests {
             }
             stop.send_replace(true);
         };
-        let schedule = Schedule { rate: 20_000.0, seed: 1, clients_min: 2, clients_max: CLIENTS_MAX };
+        let schedule =
+            Schedule { rate: 20_000.0, seed: 1, clients_min: 2, clients_max: CLIENTS_MAX, is_sparing: false };
         let both = async { tokio::join!(run(schedule, &recorder, worker, stopped), served) };
         timeout(Duration::from_secs(60), both)
             .await

@@ -99,6 +99,7 @@ pub(super) fn among(protocol: impl Protocol, nodes: Vec<usize>, route: Route) ->
         nodes,
         route,
         backs_off: false,
+        pause: RETRY_INTERVAL,
     })
 }
 
@@ -184,6 +185,8 @@ struct RetryingClient<P: Protocol> {
     /// The node that is tried next.
     node: usize,
     backs_off: bool,
+    /// The pause before its next attempt. An outage outlasts an operation, so only an answer resets it.
+    pause: Duration,
 }
 
 impl<P: Protocol> RetryingClient<P> {
@@ -211,7 +214,7 @@ impl<P: Protocol> RetryingClient<P> {
         // An attempt that starts just before the deadline has no time for a reply, so it would only turn a certain
         // failure into an unknown outcome.
         let last_start = deadline - (deadline - Instant::now()) / 8;
-        let (mut is_unknown, mut pause, mut is_redirected) = (false, RETRY_INTERVAL, false);
+        let (mut is_unknown, mut is_redirected) = (false, false);
         self.protocol.begin();
         loop {
             let node = self.node;
@@ -222,7 +225,10 @@ impl<P: Protocol> RetryingClient<P> {
                     Attempt::Completed(Completion::Fail(reason)) if is_unknown => {
                         return (Completion::Info(reason), node);
                     }
-                    Attempt::Completed(completion) => return (completion, node),
+                    Attempt::Completed(completion) => {
+                        self.pause = RETRY_INTERVAL;
+                        return (completion, node);
+                    }
                     Attempt::Unknown(reason) if operation.is_repeatable => {
                         is_unknown = true;
                         Refusal { reason, leader: None }
@@ -246,9 +252,11 @@ impl<P: Protocol> RetryingClient<P> {
             // Only one redirect in a row is followed at once, because two nodes may name each other.
             is_redirected = leader.is_some() && !is_redirected;
             if !is_redirected {
+                // Each operation has time to try all nodes.
+                let pause = self.pause.min(patience / (self.nodes.len() as u32 + 1)).max(RETRY_INTERVAL);
                 sleep_until(last_start.min(Instant::now() + pause)).await;
                 if self.backs_off {
-                    pause = BACKOFF_MAX.max(patience / 4).min(pause * 2);
+                    self.pause = BACKOFF_MAX.max(patience / 4).min(pause * 3);
                 }
             }
         }

@@ -173,7 +173,13 @@ fn events(workload: &str, concurrency: usize, rate: Option<f64>, behavior: Behav
     let address = node(behavior, Arc::default());
     let (system, workload) = (systems::named("rafture"), workload::find(workload));
     let (system, workload) = (system.expect("a system"), workload.expect("a workload"));
-    let load = Load { concurrency, rate, operation_timeout: Some(Duration::from_millis(100)), seed: 3 };
+    let load = Load {
+        concurrency,
+        rate,
+        operation_timeout: Some(Duration::from_millis(100)),
+        seed: 3,
+        is_sparing: false,
+    };
     let ticks = AtomicU64::new(0);
     let start = std::time::Instant::now();
     let clock = move || start.elapsed().as_nanos() as u64 + ticks.fetch_add(1, Ordering::Relaxed);

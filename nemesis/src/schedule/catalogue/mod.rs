@@ -31,10 +31,7 @@ const EVENT_MS: u64 = 200;
 const AWAY: &str = "partition:isolate|partition:isolate|pause|kill";
 
 pub(super) static SEQUENCES: LazyLock<Vec<Sequence>> = LazyLock::new(|| {
-    let fixed = FIXED.iter().map(|&(situation, steps)| Sequence(situation, steps.to_vec()));
-    let ordered =
-        ordered::ORDERED.iter().map(|&(situation, lines)| Sequence(situation, script::steps(lines)));
-    fixed.chain(ordered).collect()
+    ordered::ORDERED.iter().map(|&(situation, lines)| Sequence(situation, script::steps(lines))).collect()
 });
 
 /// Steps in the order of their starts.
@@ -135,11 +132,6 @@ fn parsed(fault: &str) -> FaultSpec {
 }
 
 impl Sequence {
-    /// Whether it waits for facts. The others have fixed times.
-    pub(super) fn is_steered(&self) -> bool {
-        self.1.iter().any(Step::is_wait)
-    }
-
     pub(super) fn nodes_min(&self) -> usize {
         let nodes = self.1.iter().flat_map(Step::alternatives).flatten().map(|spec| match spec.target {
             None | Some(Target::All) if [RESTART, FROM_SNAPSHOT, NEW_LOG_FILE].contains(&self.0) => 1,

@@ -162,8 +162,7 @@ impl Search<'_> {
         let (before, random) = (pace::cpu_time(), ChaCha8Rng::seed_from_u64(self.site.plan.arguments.seed));
         let of_run = Duration::from_secs_f64(self.state().tested.figures.run_cpu_s);
         let (queue, mut queued) = (Mutex::new(Queue::new(test, self.memory, random)), 0);
-        // In a night, a frequent failure would hide the others.
-        let ends_at_failure = !self.site.plan.arguments.keeps_going() && !process::is_drawn();
+        let ends_at_failure = !self.site.plan.arguments.keeps_going();
         let next = || {
             let (mut queue, state) = (queue.lock().expect(NO_PANIC), self.state());
             queue.add(&state.candidates[std::mem::replace(&mut queued, state.candidates.len())..]);

@@ -10,6 +10,7 @@ use rafture_nemesis::fault::{Available, FaultSpec, Simulated, Vocabulary};
 use rafture_nemesis::hosts::{Hosts, NetworkChoice};
 use rafture_nemesis::schedule::file::{self, Settings};
 use rafture_nemesis::schedule::steered::Tour;
+use rafture_nemesis::schedule::storm::Storm;
 use rafture_nemesis::schedule::window::{latest_ms, windows};
 use rafture_nemesis::schedule::{Anchor, PlannedFault, SEQUENCES_FROM, Schedule, default_faults, timed};
 use rafture_nemesis::trigger::{RaftEvent, Trigger, TriggerEvent};
@@ -21,13 +22,17 @@ use crate::error::{Error, require};
 use crate::run::arguments::{Arguments, TIME_LIMIT, read_text};
 use crate::run::cluster_admin::system_command;
 use crate::run::observation::is_observed;
-use crate::run::{FaultList, flags, maelstrom};
+use crate::run::{FaultList, features, flags, maelstrom};
 
 /// Makes the schedule. What it chooses for the user goes into `arguments`, so that their command repeats the plan on any machine.
 pub(super) fn schedule(arguments: &mut Arguments, system: &dyn System) -> Result<Schedule, Error> {
     if let Some(file) = &arguments.schedule_file {
         let message = "`--schedule` and `--faults` exclude each other (hint: leave one of them out)";
         require(arguments.faults.is_none(), message)?;
+        require(
+            !arguments.storm,
+            "`--schedule` and `--storm` exclude each other (hint: leave one of them out)",
+        )?;
         return read_schedule(file, arguments, system);
     }
     let faults = arguments.faults.take().map_or_else(|| choose_faults(arguments, system), Ok)?;
@@ -130,7 +135,8 @@ fn random_schedule(
     let specs = timed::specs(&list, &names).map_err(|error| Error::Argument(error.to_string()))?;
     let limit = arguments.time_limit.unwrap_or(TIME_LIMIT).0;
     let Arguments { seed, interval: Span(interval), nodes, .. } = *arguments;
-    let (is_steered, outline) = (specs.iter().any(FaultSpec::steers), Outline::of(system, nodes));
+    let (is_steered, outline) =
+        (arguments.storm || specs.iter().any(FaultSpec::steers), Outline::of(system, nodes));
     for (spec, situation) in specs.iter().filter_map(|spec| Some((spec, spec.situation()?))) {
         if let Some(lack) = situation.lack(outline.kinds.len(), outline.groups()) {
             return Err(Error::Argument(format!(
@@ -146,6 +152,21 @@ fn random_schedule(
         None => Schedule::random(seed, &completed, interval, limit, nodes),
     };
     let mut schedule = match timed::Sequence::parse(&list, &names).map_err(Error::Argument)? {
+        Some(_) if arguments.storm => {
+            return Err(Error::Argument(
+                "a storm chooses the times of its faults (hint: leave out --storm, or the times after `+`)"
+                    .into(),
+            ));
+        }
+        None if arguments.storm => Tour::within_storm(
+            &specs,
+            features::avoided(system),
+            outline.parts,
+            failover(arguments, system),
+            seed,
+        )
+        .and_then(|tour| Storm::new(tour.with_names(names), &specs, nodes)?.schedule(limit))
+        .map_err(Error::Argument)?,
         Some(sequence) => sequence.repeat(seed, interval, limit, nodes).map_err(Error::Argument)?,
         None if is_steered => Tour::new(&specs, outline.parts, failover(arguments, system), seed)
             .and_then(|tour| tour.with_names(names).schedule(limit))

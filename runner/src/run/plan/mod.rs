@@ -21,13 +21,13 @@ use std::time::Duration;
 
 use rafture_nemesis::clean;
 use rafture_nemesis::schedule::window::latest_ms;
-use rafture_nemesis::schedule::{Schedule, record};
+use rafture_nemesis::schedule::{PlannedFault, Schedule, record};
 use rafture_reports::RunFolder;
 use rafture_reports::migrate::{File, Format};
 use rafture_workloads::systems::{self, System, package};
 use serde::{Deserialize, Serialize};
 
-use super::arguments::{Arguments, pairs};
+use super::arguments::{Arguments, TIME_LIMIT, pairs};
 use super::flags::command_line;
 use super::maelstrom;
 use crate::error::Error;
@@ -136,6 +136,14 @@ impl RunPlan {
                 planned.fault = plain;
             }
         }
+        if self.arguments.storm {
+            // The run has left the schedule at its time limit.
+            let last = faults.iter().filter_map(|fault| self.schedule.faults.get(fault.id as usize));
+            let end_ms = last.map(PlannedFault::latest_end).max().unwrap_or(0);
+            schedule = schedule.without(|planned| planned.at_ms >= end_ms);
+            let end_ms = schedule.faults.iter().map(PlannedFault::latest_end).max().unwrap_or(1);
+            return Ok(Schedule { end: Some(faults::end_at(Duration::from_millis(end_ms))), ..schedule });
+        }
         let results = folder.results().ok();
         let began_ms = results.and_then(|results| results.figure(|figures| figures.began_ms)).unwrap_or(0);
         Ok(schedule.as_postponed(|id| Some((injected(id)?.planned_ns / 1_000_000).saturating_sub(began_ms))))
@@ -181,7 +189,18 @@ impl RunPlan {
 
     /// How long faults are injected.
     pub fn time_limit(&self) -> Duration {
-        Duration::from_millis(latest_ms(&self.schedule))
+        match self.arguments.storm {
+            true => self.arguments.time_limit.unwrap_or(TIME_LIMIT).0,
+            false => Duration::from_millis(latest_ms(&self.schedule)),
+        }
+    }
+
+    /// About how long that takes on a healthy cluster, whose waits end early.
+    pub fn usual_length(&self) -> Duration {
+        let waits = self.schedule.faults.iter().filter(|one| one.fault.steers() && !one.fault.is_situation());
+        let saved_ms =
+            waits.filter(|_| !self.arguments.storm).map(|wait| wait.lasts_ms - (wait.lasts_ms / 4).min(2000));
+        self.time_limit().saturating_sub(Duration::from_millis(saved_ms.sum()))
     }
 
     /// The plan for a run in `folder`. If the schedule came from a file, the command names the copy in `folder`, because the

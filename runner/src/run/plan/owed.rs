@@ -71,7 +71,11 @@ impl RunPlan {
     }
 
     /// A long run without `--faults` offers faults that a system may decline. Only the basic ones are owed then.
+    /// A storm may not come to all of its kinds, so any fault that takes effect is enough.
     fn owed_faults(&self, system: &dyn System) -> BTreeSet<String> {
+        if self.arguments.storm {
+            return BTreeSet::new();
+        }
         let all = BTreeSet::from_iter(self.schedule.injected().map(|fault| fault.kind.to_string()));
         let basic = BTreeSet::from_iter(all.iter().filter(|kind| default_faults::is_basic(kind)).cloned());
         if basic != all && self.has_default_faults(system) { basic } else { all }
@@ -81,7 +85,7 @@ impl RunPlan {
     fn suspends(&self, promise: Promise, system: &dyn System) -> bool {
         let (loses_data, is_timed) = (self.schedule.loses_synced_data(), !self.schedule.changes_clocks());
         let leaves_out_transfers = system.profile().admin_commands.contains(&AdminCommand::Transfer)
-            && !self.schedule.has(Simulated::Transfer);
+            && (self.arguments.storm || !self.schedule.has(Simulated::Transfer));
         !self.arguments.has_observer()
             || match promise {
                 Promise::Term | Promise::Vote | Promise::Commit => false,

@@ -40,6 +40,7 @@ impl RunPlan {
             "nodes" if flag.value.parse() != Ok(arguments.nodes) => "with `--hosts`: each host is one node",
             "network" if arguments.hosts.is_some() => "with `--hosts`",
             "files" if !self.schedule.needs(Requirement::Fuse) => "without disk faults",
+            "storm" if arguments.storm && self.schedule.faults.is_empty() => "without faults",
             "interval" if !self.uses_interval(system) => "without random faults",
             "concurrency" if !self.uses_concurrency(system) => "with `--rate`",
             "option" if !self.uses_option(&flag.value, system) => "on the reads and watches of this workload",

@@ -56,20 +56,22 @@ fn effects(evidence: &Evidence, owed: &Owed) -> Option<Check> {
     for kind in &evidence.fault_kinds {
         let (item, count) = (Item::Fault(kind.clone()), counts.get(kind).copied().unwrap_or_default());
         let why_not = (count.proven == 0).then(|| without_effect(evidence, kind, count.applied > 0));
-        match &why_not {
-            Some(_) if owed.contains(&item) => {
-                refused = refused.or(is_refused(evidence, kind).then_some(kind));
-            }
-            Some(why) => {
-                check.remarks.push(format!("a default fault was left out: {why}"));
-                left_out.push(kind);
-            }
-            None => {}
+        refused = refused.or(is_refused(evidence, kind).then_some(kind));
+        if let Some(why) = why_not.as_ref().filter(|_| !owed.contains(&item)) {
+            check
+                .remarks
+                .extend((!evidence.arguments.storm).then(|| format!("a default fault was left out: {why}")));
+            left_out.push(kind);
         }
         check.tested(item, count.proven, why_not);
     }
     check.figures.refused = refused.cloned();
     if !left_out.is_empty() {
+        let all =
+            left_out.iter().map(|kind| format!("`{kind}`")).reduce(|all, next| format!("{all}, {next}"));
+        check.remarks.extend(
+            all.filter(|_| evidence.arguments.storm).map(|all| format!("the storm has not tested {all}")),
+        );
         check.show("left_out", left_out);
     }
     Some(check)

@@ -20,8 +20,6 @@ use super::{Evidence, NO_RECOVERY, Parts};
 const KEY_OUTAGE: &str = "key outage";
 const READ_OUTAGE: &str = "read outage";
 const WRITE_OUTAGE: &str = "write outage";
-/// The violations for which a run waits at its end.
-pub(in crate::run) const NO_SERVICE: [&str; 4] = [NO_RECOVERY, KEY_OUTAGE, READ_OUTAGE, WRITE_OUTAGE];
 /// A sentence names at most this many keys.
 const NAMED_MAX: usize = 5;
 

@@ -87,7 +87,7 @@ pub(super) fn reach(evidence: &Evidence) -> Option<Check> {
     }
     if gaps.late + gaps.left_out > 0 {
         remarks.push(format!(
-            "{} could not start on time, because all clients were busy, and the load left out {} (hint: a lower --rate, or a higher --concurrency)",
+            "{} could not start on time, because all clients were busy, and the load left out {} for that or in a long outage (hint: a lower --rate, or a higher --concurrency)",
             counted(gaps.late + gaps.left_out, "operation"),
             counted(gaps.left_out, "operation")
         ));

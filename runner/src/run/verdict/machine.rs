@@ -32,15 +32,7 @@ impl Slowness {
 
     /// Its violation, with an excuse if the machine explains it.
     pub(super) fn judged(self, evidence: &Evidence) -> Violation {
-        let is_confirmed = evidence
-            .record
-            .machine
-            .confirmed
-            .is_some_and(|awaited| crate::run::quiet::confirms(awaited).contains(&&*self.violation.name));
-        Violation {
-            excuse: evidence.record.machine.excuse(&self.time, self.limit).filter(|_| !is_confirmed),
-            ..self.violation
-        }
+        Violation { excuse: evidence.record.machine.excuse(&self.time, self.limit), ..self.violation }
     }
 }
 
@@ -77,8 +69,6 @@ pub(super) fn figures(machine: &Machine) -> Option<Check> {
     check.figures.overloaded = Some(machine.is_overloaded());
     check.figures.node_cpu_wait =
         Some(mean(|reading| reading.nodes.iter().map(|node| node.waited).fold(0.0, f64::max)));
-    check.figures.stuck_on_quiet_machine =
-        machine.extended.or(machine.confirmed).map(|_| machine.confirmed.map(Into::into));
     let remark = "the machine was overloaded, so recovery times and latencies are too long";
     Some(check.remarking(machine.is_overloaded().then(|| remark.into())))
 }

@@ -45,7 +45,6 @@ pub(super) use faults::stored_point;
 use histories::linearizability;
 pub use images::IMAGES;
 use invariants::raft_invariants;
-pub(super) use keys::NO_SERVICE;
 pub(super) use nodes::excusing_fault;
 use outages::{liveness, recovery};
 pub(super) use owed::NO_NAMED_LOG;

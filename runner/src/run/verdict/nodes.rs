@@ -30,7 +30,7 @@ pub(in crate::run) fn excusing_fault<'f>(node: &str, faults: &'f [FaultSpan]) ->
 pub(super) fn judge(evidence: &Evidence) -> Option<Check> {
     let absent = evidence.record.ending.absent.as_ref().filter(|_| evidence.record.failure.is_none())?;
     let (mut slow, mut remarks) = (Vec::new(), Vec::new());
-    for Absent { node, asked, got, is_certain } in absent {
+    for Absent { node, asked, limit, got, is_certain } in absent {
         if evidence.record.downtime.is_down(node) {
             // The checker `crashes` names it.
             continue;
@@ -38,12 +38,13 @@ pub(super) fn judge(evidence: &Evidence) -> Option<Check> {
         if let Some(fault) = excusing_fault(node, &evidence.faults) {
             remarks.push(format!("{node} did not answer at the end, which `{}` allows", fault.label));
         } else if *is_certain {
-            let limit = Duration::from_nanos(asked.end - asked.start);
+            let length = Duration::from_nanos(asked.end - asked.start);
             let sentence = format!(
                 "{node} did not come back: it answered neither clients nor the observer for {:.1} s at the end, without any active fault (last attempt: {got})",
-                limit.as_secs_f64()
+                length.as_secs_f64()
             );
-            let mut absence = Slowness::new("node does not come back", asked.clone(), limit, sentence);
+            let mut absence =
+                Slowness::new("node does not come back", asked.clone(), limit.unwrap_or(length), sentence);
             absence.violation.node = Some(node.clone());
             slow.push(absence);
         } else {
@@ -92,7 +93,8 @@ mod tests {
             (vec![fault("disk-full", "n3", 1), fault("kill", "n3", 5)], 0..0, Verdict::Invalid),
         ] {
             let asked = 5_000_000_000..15_000_000_000;
-            let absent = vec![Absent { node: "n3".into(), asked, got: "503".into(), is_certain: true }];
+            let absent =
+                vec![Absent { node: "n3".into(), asked, limit: None, got: "503".into(), is_certain: true }];
             let (found, reasons) = verdict(|evidence| {
                 evidence.record.ending.absent = Some(absent);
                 evidence.record.machine = starving(starved);

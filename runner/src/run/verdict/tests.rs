@@ -447,17 +447,15 @@ fn an_outage_of_a_starved_cluster_accuses_nobody() {
 }
 
 #[test]
-fn the_wait_for_a_quiet_machine_decides_about_a_stuck_cluster_and_hides_no_late_recovery() {
-    for (serves_again, confirmed, expected) in [
-        (false, None, Verdict::Harness),
-        (false, Some(NO_RECOVERY), Verdict::Invalid),
-        (true, None, Verdict::Harness),
-    ] {
+fn a_longer_wait_on_a_busy_machine_decides_about_a_stuck_cluster_and_hides_no_late_recovery() {
+    for (serves_again, starved, expected) in
+        [(false, 0..60, Verdict::Harness), (false, 0..25, Verdict::Invalid), (true, 0..60, Verdict::Harness)]
+    {
         let (found, reasons) = verdict(|Evidence { record, .. }| {
             record.history =
                 refusing([1, 1000, 40_000].into_iter(), |event| !serves_again && event.time > 2 * SECOND);
-            (record.healed_ns, record.machine) = (Some(2 * SECOND), starving(0..60));
-            (record.machine.confirmed, record.machine.extended) = (confirmed, Some(NO_RECOVERY));
+            (record.healed_ns, record.machine) = (Some(2 * SECOND), starving(starved));
+            record.machine.extended = Some(NO_RECOVERY);
         });
         assert_eq!(found, expected, "{reasons:?}");
     }

@@ -1,46 +1,48 @@
-//! What a night does next: earlier failures first, then new runs, and between them the trials that explain a failure.
+//! What a night does next: its first runs and earlier failures, then new runs, and between them the trials that explain a failure.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::Duration;
 
+use rafture_nemesis::fault::steering::{Proof, Situation};
+use rafture_nemesis::fault::{FaultSpec, Strength};
+use rafture_reports::campaign::coverage::Visits;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::itinerary::Itinerary;
-use super::measure::Measured;
+use super::draw::{self, Aim, time};
+use super::measure::Step;
 use super::settings::Settings;
 use super::space::CRASH_IMAGES;
 use super::tally::Key;
-use super::weights::{IMAGES_TURN, RESTARTS_NODES, RESTARTS_TURN};
-use super::{Explorer, State, draw, random_faults, restarts, tour};
-use crate::batch::gate::Gate;
+use super::{Explorer, Made, Purpose, State};
+use crate::batch::triage::Triage;
 use crate::error::Error;
-use crate::run::features;
+use crate::run::{ListedFault, features};
 
-/// The shares of the night for earlier failures, for second tries, and for shrinking.
+/// The shares of the night for earlier failures, and for trials: second tries and shrinking.
 const EARLIER_SHARE: f64 = 0.3;
-const ALONE_SHARE: f64 = 0.25;
 const TRIAL_SHARE: f64 = 0.2;
-/// Shrinking waits until each situation has had a visit, but not for more than this share of the night.
-const FIRST_VISITS_SHARE: f64 = 0.4;
 /// A run is chosen by its worth among so many.
 const CANDIDATES: usize = 4;
 const DRAWS_MAX: usize = 300;
-/// After this many draws, a run with random faults takes the place of a tour.
-const TOUR_DRAWS_MAX: usize = 20;
-/// A run that would end more than this after the budget is drawn only if no shorter one is found.
-const OVERTIME: Duration = Duration::from_secs(20);
+/// A shorter run is not worth its start.
+const LENGTH_MIN_S: f64 = 3.0;
 /// The limits of the time for the crash images of a run. Within them, the run's own CPU time decides.
-const IMAGES_MIN: Duration = Duration::from_secs(2);
-const IMAGES_MAX: Duration = Duration::from_secs(60);
+const IMAGES_MIN_S: f64 = 2.0;
+const IMAGES_MAX_S: f64 = 60.0;
+/// A situation and its part of a phase take about this time, and so many failovers.
+const VISIT_S: f64 = 1.5;
+const VISIT_FAILOVERS: f64 = 6.0;
+/// The writes that a follower misses before the other nodes restart, in the situations that need a snapshot. `None` leaves both to the seed.
+const MISSED_WRITES: [Option<u64>; 4] = [None, None, None, Some(640)];
+const MISSED_FOR_IMAGES: u64 = 160;
 
 #[derive(Default)]
 pub(super) struct Agenda {
-    /// Runs that have missed a time limit while they were starved.
-    pub(super) alone: VecDeque<Retry>,
-    /// The one that waits for the other runs to end. The budget may end first.
-    pub(super) waiting: Option<Retry>,
+    /// The measurements that have not begun.
+    pub(super) steps: VecDeque<Step>,
+    /// The cells of the runs that have missed a time limit while they were starved.
+    pub(super) doubtful: VecDeque<usize>,
     /// Settings that have started in an earlier night, and have not started beside other runs.
     pub(super) starts: VecDeque<String>,
     pub(super) earlier: VecDeque<(Key, Settings)>,
@@ -50,159 +52,199 @@ pub(super) struct Agenda {
     pub(super) needs_canary: bool,
     /// How many runs were drawn.
     drawn: usize,
+    /// How many storms have got each situation, by its name and by whether they had a single node.
+    dealt: BTreeMap<(&'static str, bool), usize>,
     /// Why the runs can have no crash images, if one has found that.
     pub(super) image_obstacle: Option<String>,
-    pub(super) itinerary: Itinerary,
-    /// The time that second tries have taken, and how many of them had each kind of fault.
-    pub(super) alone_s: f64,
-    retried: BTreeMap<String, usize>,
-    /// The durations of all trials of shrinking, and of all processes.
+    /// The durations of all trials, and of all processes.
     pub(super) trial_s: f64,
     pub(super) all_s: f64,
-    pub(super) longest_s: f64,
-}
-
-/// A run that needs a second try.
-#[derive(Clone)]
-pub(super) struct Retry {
-    pub(super) cell: usize,
-    pub(super) settings: Settings,
-    pub(super) seconds: f64,
-    /// The time limits that it has missed.
-    pub(super) doubts: Vec<Key>,
 }
 
 pub(super) enum Task {
+    Measure(Step),
     Run(Settings),
-    Alone(Retry),
+    SecondTry(usize),
     Start(String),
     Shrink(String, usize),
     Canary,
 }
 
 impl Agenda {
-    /// One frequent failure may fill the queue, so the run with the least tried faults comes first.
-    fn next_retry(&mut self) -> Option<Retry> {
-        let kinds = |run: &Retry| {
-            Vec::from_iter(run.settings.faults().iter().map(|fault| fault.spec.kind.to_string()))
-        };
-        let tries = |place: &usize| {
-            kinds(&self.alone[*place]).iter().map(|kind| self.retried.get(kind).copied()).min()
-        };
-        let run = self.alone.remove((0..self.alone.len()).min_by_key(tries)?)?;
-        kinds(&run).into_iter().for_each(|kind| *self.retried.entry(kind).or_default() += 1);
-        self.waiting = Some(run.clone());
-        Some(run)
-    }
-}
-
-impl Task {
-    /// See [`Gate`].
-    pub(super) fn load(&self, measured: &Measured) -> f64 {
-        let Task::Run(settings) = self else {
-            return if matches!(self, Task::Alone(_) | Task::Start(_)) { Gate::ALONE } else { 1.0 };
-        };
-        let nodes = settings.nodes.unwrap_or(3) as f64;
-        let capacity = measured.capacity * (3.0 / nodes).min(draw::SPEEDUP_MAX);
-        let busy = settings.rate.map_or(1.0, |rate| (rate / capacity).min(1.0));
-        // A slow start takes a whole core, even if the cluster has a single node.
-        let has_slow_starts = measured.starts_slowly() && draw::restarts_nodes(settings.faults());
-        0.2 * if has_slow_starts { nodes.max(3.0) } else { nodes } + 2.0 * busy
+    /// Takes back the situations that a storm has not come to.
+    pub(super) fn take_back(&mut self, storm: &Settings, tried: &BTreeMap<String, Visits>) {
+        for one in storm
+            .faults()
+            .iter()
+            .filter_map(|fault| fault.spec.situation())
+            .filter(|one| !tried.contains_key(one.name))
+        {
+            self.dealt
+                .entry((one.name, storm.nodes == Some(1)))
+                .and_modify(|count| *count = count.saturating_sub(1));
+        }
     }
 }
 
 impl Explorer<'_> {
-    pub(super) fn next_task(&self, random: &mut ChaCha8Rng) -> Result<Task, Error> {
+    /// `None` if the rest of the budget is too short for a run.
+    pub(super) fn next_task(&self, random: &mut ChaCha8Rng) -> Result<Option<Task>, Error> {
         let state = &mut *self.state();
         let State { agenda, tally, .. } = state;
-        if std::mem::take(&mut agenda.needs_canary) {
-            return Ok(Task::Canary);
+        if let Some(step) = agenda.steps.pop_front_if(|step| step.comes_first() || agenda.drawn > 0) {
+            return Ok(Some(Task::Measure(step)));
+        } else if std::mem::take(&mut agenda.needs_canary) {
+            return Ok(Some(Task::Canary));
+        } else if let Some(feature) = agenda.starts.pop_front() {
+            return Ok(Some(Task::Start(feature)));
         }
         let runner = &self.night.runner;
-        if let Some(feature) = agenda.starts.pop_front() {
-            return Ok(Task::Start(feature));
-        }
-        agenda.alone.retain(|retry| retry.doubts.iter().any(|key| tally.runs_with(key) == 0));
-        // A doubt that is open at the end costs the night its verdict.
-        let needed_s = agenda.longest_s + agenda.alone.iter().map(|retry| 2.0 * retry.seconds).sum::<f64>();
-        let left = runner.budget.unwrap_or_default().saturating_sub(runner.spent());
-        let is_urgent = left.as_secs_f64() < needed_s;
-        if (is_urgent || agenda.alone_s <= ALONE_SHARE * runner.spent().as_secs_f64())
-            && let Some(retry) = agenda.next_retry()
-        {
-            return Ok(Task::Alone(retry));
-        }
         let share = runner.spent().div_duration_f64(runner.budget.unwrap_or_default());
         // Each is tried once, even in a short night.
         while let Some((key, settings)) = agenda.earlier.pop_front() {
             if tally.runs_with(&key) == 0 && self.space.plan(&settings).is_ok() {
                 agenda.earlier.retain(|(other, _)| share < EARLIER_SHARE || *other != key);
-                return Ok(Task::Run(settings));
+                return Ok(Some(Task::Run(settings)));
             }
         }
-        if agenda.shrinking <= crate::workers::processors() / 4
-            && (!agenda.itinerary.has_unvisited() || share > FIRST_VISITS_SHARE)
+        // A doubt that is open at the end costs the night its verdict, so it does not wait for its share.
+        if let Some(cell) = agenda.doubtful.pop_front() {
+            return Ok(Some(Task::SecondTry(cell)));
+        } else if agenda.shrinking <= crate::workers::processors() / 4
             && agenda.trial_s <= TRIAL_SHARE * agenda.all_s
+            && agenda.drawn > 0
             && let Some(key) = agenda.unshrunk.keys().min_by_key(|key| agenda.unshrunk[*key]).cloned()
             && let Some(((signature, _), (_, cell))) = agenda.unshrunk.remove_entry(&key)
         {
             agenda.shrinking += 1;
-            return Ok(Task::Shrink(signature, cell));
+            return Ok(Some(Task::Shrink(signature, cell)));
         }
-        self.draw(state, left, random).map(Task::Run)
+        Ok(self.draw(state, random)?.map(Task::Run))
     }
 
-    /// Draws a few runs, and takes one of them by its worth. `left` is the rest of the budget.
-    pub(super) fn draw(
-        &self,
-        state: &mut State,
-        left: Duration,
-        random: &mut ChaCha8Rng,
-    ) -> Result<Settings, Error> {
+    /// Draws a few runs for the next turn, and takes one of them by its worth.
+    fn draw(&self, state: &mut State, random: &mut ChaCha8Rng) -> Result<Option<Settings>, Error> {
         let State { agenda, tally, measured, .. } = state;
-        let itinerary = &mut agenda.itinerary;
-        let turn = agenda.drawn;
-        let has_images =
-            self.space.has_images && agenda.image_obstacle.is_none() && turn.is_multiple_of(IMAGES_TURN);
-        agenda.drawn += 1;
-        let restarted = (has_images && self.space.has_open("kill") && turn.is_multiple_of(RESTARTS_TURN))
-            .then(|| RESTARTS_NODES[turn / RESTARTS_TURN % RESTARTS_NODES.len()]);
-        let is_tour = restarted.is_none() && random.random_bool(itinerary.tour_share());
+        let room_s = self.left_s() - measured.overhead_s;
+        let given_s = self
+            .space
+            .usual
+            .time_limit
+            .filter(|_| self.space.is_given("time-limit"))
+            .map(|limit| limit.0.as_secs_f64());
+        if agenda.drawn > 0 && room_s < given_s.unwrap_or(LENGTH_MIN_S.max(measured.pace_s())) {
+            return Ok(None);
+        }
         let (mut candidates, mut refusal) = (Vec::new(), String::from("no cluster starts"));
-        for number in 0..DRAWS_MAX {
-            let seed = self.seed(random.random_range(1..=999_999_999));
-            let tour = (is_tour && number < TOUR_DRAWS_MAX)
-                .then(|| tour::run(&self.space, measured, seed, itinerary));
-            let (settings, stops, usual) =
-                match (tour.flatten(), restarted.filter(|_| number < TOUR_DRAWS_MAX)) {
-                    (Some(tour), _) => (tour.settings, tour.stops, Some(tour.usual_length)),
-                    (None, Some(nodes)) => {
-                        (restarts::run(&self.space, measured, seed, nodes), Vec::new(), None)
-                    }
-                    (None, None) => (random_faults::run(&self.space, measured, seed), Vec::new(), None),
-                };
-            let planned = self.space.plan(&settings);
-            match planned.map(|(plan, _)| (features::of_plan(&plan), usual.unwrap_or(plan.time_limit()))) {
-                Ok((features, _))
+        for number in 1..=DRAWS_MAX {
+            let (seed, aim) = (self.seed(random.random_range(1..=999_999_999)), draw::aim(agenda.drawn));
+            // The tests of the images need their part of the rest too.
+            let room_s = if aim == Aim::Images && self.space.has_images { room_s / 2.0 } else { room_s };
+            let length_s = draw::length_s(aim, measured, self.night.runner.spent())
+                .min(room_s)
+                .max(LENGTH_MIN_S)
+                .floor();
+            let length_s = length_s.max(
+                self.space
+                    .faults
+                    .length_ms()
+                    .map_or(0.0, |ms| ms as f64 / 1e3 + self.space.usual.interval.0.as_secs_f64())
+                    .ceil(),
+            );
+            let settings =
+                draw::run(&self.space, measured, seed, agenda.drawn).with("time-limit", time(length_s));
+            match self.space.plan(&settings).map(|(plan, _)| features::of_plan(&plan)) {
+                Ok(features)
                     if features.iter().any(|one| measured.refused.contains_key(&one.to_string())) => {}
-                // At the end of the budget, a long run would only delay the verdict.
-                Ok((_, length)) if length > left + OVERTIME && number < 2 * TOUR_DRAWS_MAX => {}
-                Ok((features, length)) => {
-                    candidates.push(((settings, stops, length), tally.worth(&features)));
+                Ok(features) => {
+                    candidates.push(((settings, aim, given_s.unwrap_or(length_s)), tally.worth(&features)))
                 }
                 Err(error) => refusal = error.to_string(),
             }
-            if candidates.len() == CANDIDATES {
-                break;
+            if number % CANDIDATES == 0 {
+                // The size or the workload of a turn may be impossible.
+                agenda.drawn += 1;
+                if !candidates.is_empty() {
+                    break;
+                }
             }
         }
         let chosen = candidates.choose_weighted(random, |(_, worth)| *worth);
-        let ((settings, stops, length), _) =
+        let ((settings, aim, length_s), _) =
             chosen.map_err(|_| Error::Argument(format!("the campaign leaves no run to draw: {refusal}")))?;
-        itinerary.plan(stops);
-        let time_left = left.saturating_sub(*length).clamp(IMAGES_MIN, IMAGES_MAX);
-        let with_images = settings.clone().with(CRASH_IMAGES, draw::time(time_left.as_secs_f64()));
-        Ok(if has_images && self.space.plan(&with_images).is_ok() { with_images } else { settings.clone() })
+        let count = (length_s / (VISIT_S + VISIT_FAILOVERS * measured.pace_s())).ceil() as usize;
+        let steered = self.with_situations(settings, *aim, count, agenda, random);
+        let settings = if self.space.plan(&steered).is_ok() { steered } else { settings.clone() };
+        let with_images =
+            settings.clone().with(CRASH_IMAGES, time((room_s - length_s).clamp(IMAGES_MIN_S, IMAGES_MAX_S)));
+        let has_images = *aim == Aim::Images && self.space.has_images && agenda.image_obstacle.is_none();
+        Ok(Some(if has_images && self.space.plan(&with_images).is_ok() { with_images } else { settings }))
+    }
+
+    /// Adds the `count` situations that the night has dealt least, for the number of their sequences. Each comes once before any comes twice.
+    fn with_situations(
+        &self,
+        storm: &Settings,
+        aim: Aim,
+        count: usize,
+        agenda: &mut Agenda,
+        random: &mut ChaCha8Rng,
+    ) -> Settings {
+        let (mut possible, is_single) = (self.space.situations_for(storm), storm.nodes == Some(1));
+        let dealt = |one: &Situation| agenda.dealt.get(&(one.name, is_single)).copied().unwrap_or(0);
+        possible.sort_by_key(|(one, sequences)| dealt(one) * 1000 / sequences);
+        // A snapshot from another node brings the rarest operations on a disk.
+        let first = possible.iter().position(|(one, _)| aim == Aim::Images && one.needs_snapshot());
+        first.into_iter().for_each(|place| possible[..=place].rotate_right(1));
+        // A full log makes each image large.
+        possible.retain(|(one, _)| aim != Aim::Images || one.proof() != Some(Proof::NewLogFile));
+        let entries = possible.into_iter().take(count).map(|(one, _)| {
+            *agenda.dealt.entry((one.name, is_single)).or_default() += 1;
+            let writes = if aim == Aim::Images {
+                Some(MISSED_FOR_IMAGES)
+            } else {
+                MISSED_WRITES.choose(random).copied().flatten()
+            };
+            ListedFault::from(FaultSpec {
+                strength: writes.filter(|_| one.needs_snapshot()).map(Strength::Operations),
+                ..one.spec()
+            })
+        });
+        storm.clone().with_faults(entries.chain(storm.faults().iter().cloned()).collect())
+    }
+
+    /// Repeats a run that has missed a time limit while it was starved. Returns the line for the user.
+    pub(super) fn try_again(&self, cell: usize) -> Result<String, Error> {
+        let starved = self.stored(cell)?;
+        let settings = self.space.settings_of(&starved.facts.example);
+        let is_confirmed = || self.doubts(&starved).iter().all(|key| self.state().tally.runs_with(key) > 0);
+        let refutes = |made: &Made| {
+            let proof = made.stored.facts.proof.as_ref();
+            proof.is_some_and(|proof| {
+                self.triage(&starved).with(Triage::NeedsRetry).all(|doubt| proof.refutes(&doubt.check))
+            })
+        };
+        // The second try can be starved too.
+        for _ in (0..2).take_while(|_| !is_confirmed() && self.fits(&settings)) {
+            let made = self.make(&settings, Purpose::Trial)?;
+            if refutes(&made) {
+                self.count(made)?;
+                self.amend(cell, |facts| facts.is_refuted = true)?;
+                return Ok("second try of a starved run: passed".into());
+            }
+            self.end_trial(made)?;
+        }
+        Ok(format!(
+            "second try of a starved run: {}",
+            if is_confirmed() { "failed again" } else { "undecided" }
+        ))
+    }
+
+    /// Whether a run is possible, and its faults would end within the budget.
+    pub(super) fn fits(&self, settings: &Settings) -> bool {
+        let room_s = self.left_s() - self.state().measured.overhead_s;
+        !self.is_over()
+            && self.space.plan(settings).is_ok_and(|(plan, _)| plan.usual_length().as_secs_f64() <= room_s)
     }
 
     /// Each seed belongs to one shard. Two runs with the same seed in the same second have one name, and could not be merged.

@@ -90,7 +90,7 @@ impl Explorer<'_> {
 
     fn canary_run(&self, fault: &str) -> Settings {
         // The load must go on after the restart, or nobody reads what is lost.
-        let limit = time(LOAD_S + self.state().measured.restart_s);
+        let limit = time(LOAD_S + self.state().measured.restart_s());
         self.light()
             .with("time-limit", limit)
             .with("interval", "1s")
@@ -101,7 +101,7 @@ impl Explorer<'_> {
     /// The first try has its fault only once in a quick system, because the undoing of each takes seconds.
     /// `None` if a client process may not have written anything by then.
     fn brief_run(&self, fault: &str) -> Option<Settings> {
-        let limit = time(LOAD_S - 1.0 + self.state().measured.restart_s);
+        let limit = time(LOAD_S - 1.0 + self.state().measured.restart_s());
         let once = ListedFault::during(FaultSpec::recorded(fault), 500..2000);
         let run = self.canary_run(fault).with_faults(FaultList::from_iter([once])).with("time-limit", limit);
         (self.space.system.profile().client_command.is_empty() && self.space.plan(&run).is_ok())
@@ -111,7 +111,7 @@ impl Explorer<'_> {
     /// A try whose fault waits for the first writes of a client process. After a slow restart, the next fault would come before them too.
     /// `None` if the usual try is enough.
     fn patient_run(&self, fault: &str, number: usize) -> Option<Settings> {
-        let restart_s = self.state().measured.restart_s;
+        let restart_s = self.state().measured.restart_s();
         let steps = [
             ListedFault::during(FaultSpec::recorded("wait:writes=10ops"), 0..FIRST_WRITES_MS),
             ListedFault::during(FaultSpec::recorded(fault), FIRST_WRITES_MS..FIRST_WRITES_MS + 2000),
@@ -127,21 +127,15 @@ impl Explorer<'_> {
     fn short_wait_s(&self) -> Option<f64> {
         let (state, usual) = (self.state(), &self.space.usual);
         let is_open = usual.serve_within.is_none() && !self.space.is_given("serve-within");
-        let wait_s = 1.0 + 2.0 * state.measured.restart_s;
+        let wait_s = 1.0 + 2.0 * state.measured.restart_s();
         // The short limit may be why an earlier try could not tell.
         (is_open && state.canary_obstacle.is_none() && wait_s < usual.longest_outage().as_secs_f64())
             .then_some(wait_s)
     }
 
-    /// Without its canary the whole night is in vain, so a try may begin after the budget if it ends as soon as any run could.
-    fn has_time_for_canary(&self) -> bool {
-        let length_s = LOAD_S + self.state().measured.restart_s;
-        !self.is_over() || self.left_s() <= 0.0 && self.has_time_for(length_s)
-    }
-
     /// Tries the first of these faults. `None` if the run cannot tell.
     fn run_canary(&self, faults: &mut VecDeque<Loss>, number: usize) -> Result<Option<Canary>, Error> {
-        let Some(loss) = faults.pop_front().filter(|_| self.has_time_for_canary()) else {
+        let Some(loss) = faults.pop_front().filter(|_| !self.is_over()) else {
             return Ok(None);
         };
         let (fault, nodes) = &match &loss.kind {

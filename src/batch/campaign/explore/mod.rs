@@ -7,40 +7,30 @@
 //! | `measure` | the first runs, which give the pace |
 //! | `canary` | whether the set-up can see a lost write |
 //! | `ending` | which runs count, and which of their files stay |
-//! | `draw`, `tour`, `random_faults`, `restarts` | one run from a seed: it visits situations, has random faults, or feeds the crash images |
-//! | `weights` | the random choices, each with its reason |
+//! | `draw` | one run from its turn and a seed |
 //! | `refusals` | settings and faults that the program lacks |
 //! | `tally` | what the runs so far have shown |
 //! | `agenda` | what comes next |
-//! | `itinerary` | which situations come next, and what they cost on this system |
-//! | `retry` | the second try of a starved run |
 //! | `shrink` | what a failure needs |
 
 mod agenda;
 mod canary;
 mod draw;
 mod ending;
-mod itinerary;
 mod measure;
-mod random_faults;
 mod refusals;
-mod restarts;
-mod retry;
 mod settings;
 mod shrink;
 mod space;
 mod tally;
-mod tour;
-mod weights;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::sync::{Mutex, MutexGuard};
-use std::time::Duration;
+use std::sync::{Mutex, MutexGuard, OnceLock};
 
 use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::failures::Accepted;
-use rafture_reports::campaign::{Entry, Setup, Untested};
+use rafture_reports::campaign::{Entry, POWER_LOSS, Setup, Untested};
 use rafture_reports::results::violations::Kind;
 use rafture_reports::{Results, RunFolder, counted};
 
@@ -48,19 +38,18 @@ use super::campaign_file::Cell;
 use super::night_folder::{self, OWN_CANARY, TRIAL};
 use super::summary::untested::without_canary;
 use super::{CampaignRun, until_interrupt};
-use crate::batch::gate::Gate;
-use crate::batch::journal::{Journal, read_json, write_json};
+use crate::batch::gate::{Gate, Permit};
+use crate::batch::journal::{Journal, read_json};
 use crate::batch::runner::Shard;
-use crate::batch::triage::{Triaged, set_violations};
+use crate::batch::triage::Triaged;
 use crate::error::Error;
 use crate::run::features;
-use crate::run::{KEEP_GOING, flags, quiet};
+use crate::run::{KEEP_GOING, flags};
 use crate::workers::{self, NO_PANIC};
-use agenda::{Agenda, Retry, Task};
+use agenda::{Agenda, Task};
 use canary::NoAnswer;
 pub(super) use canary::own_canary;
-use itinerary::Itinerary;
-use measure::Measured;
+use measure::{Measured, Step};
 pub(super) use refusals::started_before;
 use settings::Settings;
 use space::{CRASH_IMAGES, Space};
@@ -74,9 +63,8 @@ const EARLIER_TRIES: u64 = 3;
 const EARLIER_TRIES_MAX: u64 = 20;
 /// A failure that needs more passed runs would be forgotten before it has them.
 const PASSES_MAX: u64 = 150;
-/// Stuck clusters may have the machine to themselves for about this share of a night.
-const QUIET_SHARE: f64 = 0.2;
-/// It does not change while drawn runs are made, so it also serves as the lock for a [`quiet`] machine.
+/// So many clusters run on each core even if other programs keep the machine busy. Clusters that start slowly count twice.
+const CLUSTERS_PER_CORE: f64 = 1.5;
 const MEASURED_FILE: &str = "measured.json";
 const NO_IMAGES: &str = "the campaign file, the system or this machine rules them out (see `rafture doctor`)";
 
@@ -89,6 +77,8 @@ struct Explorer<'a> {
     space: Space,
     journal: &'a Journal<Entry>,
     state: Mutex<State>,
+    /// Whether the system works without faults, once a run has shown that.
+    works: OnceLock<bool>,
 }
 
 #[derive(Default)]
@@ -106,14 +96,10 @@ struct State {
     tried_alone: BTreeSet<String>,
     /// The processes of this shard so far.
     started: usize,
-    /// Whether a drawn run has begun since the night was last started.
-    has_drawn: bool,
     /// The runs that prove nothing, by their verdict and their label.
     obstacles: BTreeMap<Obstacle, usize>,
     /// The settings that have started in an earlier night, and have failed to start in this one.
     unstarted: BTreeSet<String>,
-    /// About the time for which stuck clusters have kept other runs from starting.
-    quiet_s: f64,
     untested: Vec<Untested>,
     /// The lowest number of clusters at once to which starved runs have brought the night.
     fewest_clusters: Option<usize>,
@@ -129,8 +115,6 @@ enum Purpose {
     Trial,
     /// A trial with a fault that no system survives.
     Canary,
-    /// The second try of a starved run.
-    Alone,
 }
 
 /// A run that has ended, and does not count yet.
@@ -147,26 +131,20 @@ pub(super) fn explore(
     has_fixed_jobs: bool,
 ) -> Result<Setup, Error> {
     workers::share_malloc_arenas();
-    let explorer =
-        Explorer { night, shard, space: Space::new(night.campaign)?, journal, state: Mutex::default() };
-    explorer.state().agenda.itinerary = Itinerary::new(explorer.space.situations());
+    let explorer = Explorer {
+        night,
+        shard,
+        space: Space::new(night.campaign)?,
+        journal,
+        state: Mutex::default(),
+        works: OnceLock::new(),
+    };
     explorer.recall()?;
     until_interrupt(explorer.search(has_fixed_jobs))?;
     Ok(explorer.setup())
 }
 
 impl Made {
-    /// Steps also fail on an idle machine. So most attempts must have failed, and the nodes must have waited for most of the time.
-    fn lacked_cpu_for_situations(&self) -> bool {
-        let visits = self.stored.facts.reached.situations.values();
-        let (tried, worked) = visits.fold((0, 0), |sums, one| (sums.0 + one.tried, sums.1 + one.reached));
-        let waited =
-            self.results.as_ref().and_then(|results| results.figure(|figures| figures.node_cpu_wait));
-        2 * worked < tried
-            && self.stored.facts.violations.is_empty()
-            && waited > Some(measure::BUSY_WAIT_SHARE)
-    }
-
     fn has_not_started(&self) -> bool {
         self.results
             .as_ref()
@@ -177,54 +155,38 @@ impl Made {
 impl Explorer<'_> {
     fn search(&self, has_fixed_jobs: bool) -> Result<(), Error> {
         let file = self.night.folder.path.join(MEASURED_FILE);
-        let measured = if file.exists() { Some(read_json(&file)?) } else { self.measure()? };
-        let Some(measured) = measured else { return Ok(()) };
-        if !self.night.runner.is_interrupted() {
-            write_json(&file, &measured)?;
+        let stated = self.space.system.election_timeout(self.space.usual.election_timeout.high);
+        let fresh = Measured { missing: Step::ALL.into(), ..Measured::default() };
+        let measured = Measured {
+            election_s: stated.map_or(1.0, |longest| longest.as_secs_f64()),
+            ..if file.exists() { read_json(&file)? } else { fresh }
+        };
+        if !measured.missing.contains(&Step::Plain) {
+            let _ = self.works.set(true);
         }
-        measured.notes.iter().for_each(|note| tracing::info!("{note}"));
-        let cores = workers::processors() as f64;
-        let mut gate = Gate::new(cores * if measured.starts_slowly() { 0.5 } else { 1.3 }, has_fixed_jobs);
-        gate.quiet = Some(file);
-        self.state().measured = measured.clone();
-        self.try_options()?;
-        self.try_add()?;
+        let (needs_canary, mut state) = (self.needs_own_canary(), self.state());
+        (state.agenda.steps, state.agenda.needs_canary) = (measured.missing.clone().into(), needs_canary);
+        state.measured = measured;
+        drop(state);
 
-        let had_canary = !self.needs_own_canary();
-        self.state().agenda.needs_canary = !had_canary;
+        let gate = Gate::new(CLUSTERS_PER_CORE * workers::processors() as f64, has_fixed_jobs);
         let mut random = self.random();
         let tasks = std::iter::from_fn(|| {
-            let task = (!self.is_over()).then(|| self.next_task(&mut random))?;
-            // Each trial of shrinking enters by itself. Otherwise the machine would stand idle for a retry until the last one.
-            let whole = task.as_ref().ok().filter(|task| !matches!(task, Task::Shrink(..)));
-            let permit = whole.map(|task| gate.enter(task.load(&measured)));
-            Some((task, permit))
-        });
-        self.night.runner.run(tasks, |(task, _permit)| Ok(((), self.work(task?, &gate)?)))?;
-        self.make_up_for_canary(had_canary, &gate)?;
-        let waiting = self.state().agenda.waiting.take();
-        let open = std::mem::take(&mut self.state().agenda.alone);
-        for retry in waiting.iter().chain(&open).filter(|retry| self.has_time_for(retry.seconds)) {
-            if retry.doubts.iter().any(|key| self.state().tally.runs_with(key) == 0) {
-                tracing::info!("{}", self.retry(retry)?);
+            let is_early = self.state().agenda.steps.front().is_some_and(|step| step.comes_first());
+            if !is_early && (self.is_over() || !*self.works.wait()) {
+                return None;
             }
-        }
-        Ok(())
-    }
-
-    /// The first runs of a short night can spend its budget. It would be in vain without its canary, or with nothing but that.
-    fn make_up_for_canary(&self, had_canary: bool, gate: &Gate) -> Result<(), Error> {
-        if std::mem::take(&mut self.state().agenda.needs_canary) {
-            tracing::info!("{}", self.find_own_canary()?);
-        }
-        let has_answered = !had_canary && !self.needs_own_canary();
-        let is_spent = self.left_s() <= 0.0 && !self.night.runner.is_interrupted();
-        if has_answered && is_spent && !self.state().has_drawn {
-            let mut random = self.random();
-            let settings = self.draw(&mut self.state(), Duration::ZERO, &mut random)?;
-            tracing::info!("{}", self.work(Task::Run(settings), gate)?);
-        }
-        Ok(())
+            // The task is chosen when there is room for it, so that it fits the rest of the budget.
+            let load = if self.state().measured.starts_slowly() { 2.0 } else { 1.0 };
+            let permit = gate.enter(load);
+            Some((self.next_task(&mut random).transpose().filter(|_| !self.is_over())?, permit))
+        });
+        let work = |(task, permit): (Result<Task, Error>, Permit<'_>)| {
+            let line = self.work(task?, permit, &gate)?;
+            line.into_iter().for_each(|line| tracing::info!("{line}"));
+            Ok(())
+        };
+        self.night.runner.for_each(tasks, work)
     }
 
     /// What the summary must know beside the runs.
@@ -232,8 +194,8 @@ impl Explorer<'_> {
         let State {
             measured, mut untested, canary_obstacle, unstarted, tally, fewest_clusters, agenda, ..
         } = std::mem::take(&mut *self.state());
-        let (Measured { mut notes, refused, .. }, mut setup) =
-            (measured, self.night.folder.record.setup.clone());
+        let (mut notes, refused) = (Vec::from_iter(measured.note()), measured.refused);
+        let mut setup = self.night.folder.record.setup.clone();
         untested.append(&mut setup.untested);
         // The night's own canary is the last one.
         match canary_obstacle.filter(|_| self.needs_own_canary()) {
@@ -267,7 +229,9 @@ impl Explorer<'_> {
             );
             add("settings", Verdict::Valid, sentence, "");
         }
-        notes.extend(agenda.itinerary.notes());
+        if !self.space.faults.has(POWER_LOSS) {
+            notes.push("No run has a power loss: the file, the system or this machine rules it out (see `rafture doctor`).".into());
+        }
         let is_short_of_images = !self.space.has_images && !self.space.is_given(CRASH_IMAGES);
         let no_images = is_short_of_images.then(|| NO_IMAGES.into()).or(agenda.image_obstacle);
         notes.extend(no_images.map(|why| format!("The night has left out crash images: {why}.")));
@@ -366,14 +330,14 @@ impl Explorer<'_> {
         self.obstacle(run)
             .into_iter()
             .for_each(|obstacle| *state.obstacles.entry(obstacle).or_default() += 1);
-        state.agenda.longest_s = state.agenda.longest_s.max(run.seconds);
-        let (doubts, settings) = (self.doubts(run), self.space.settings_of(&run.facts.example));
-        let listed = Vec::from_iter(settings.faults().iter().map(|fault| fault.spec));
-        state.agenda.itinerary.note(&listed, &run.facts.reached.situations);
-        state.doubted.extend(doubts.clone());
-        if !doubts.is_empty() && !run.facts.was_alone && self.space.plan(&settings).is_ok() {
-            state.agenda.alone.push_back(Retry { cell: run.cell, settings, seconds: run.seconds, doubts });
+        if self.triage(run).verdict() == Verdict::Valid {
+            state
+                .agenda
+                .take_back(&self.space.settings_of(&run.facts.example), &run.facts.reached.situations);
         }
+        let doubts = self.doubts(run);
+        state.agenda.doubtful.extend((!doubts.is_empty()).then_some(run.cell));
+        state.doubted.extend(doubts);
         // A start has nothing to leave out.
         if run.facts.violations.iter().any(|one| one.kind == Kind::Start) {
             return;
@@ -387,20 +351,22 @@ impl Explorer<'_> {
     }
 
     /// Returns the line for the user.
-    fn work(&self, task: Task, gate: &Gate) -> Result<String, Error> {
+    fn work(&self, task: Task, permit: Permit<'_>, gate: &Gate) -> Result<Option<String>, Error> {
         let settings = match task {
             // A run that ends at a well-known violation would not test what comes after it.
             Task::Run(settings) if self.state().tally.should_keep_going() => settings.with(KEEP_GOING, true),
             Task::Run(settings) => settings,
-            Task::Alone(retry) => {
-                self.state().agenda.waiting.take_if(|other| other.cell == retry.cell);
-                return self.retry(&retry);
+            Task::Measure(step) => return self.measure(step),
+            Task::SecondTry(cell) => return self.try_again(cell).map(Some),
+            Task::Start(feature) => {
+                drop(permit);
+                let _alone = gate.enter(Gate::ALONE);
+                return self.try_start(&feature).map(Some);
             }
-            Task::Start(feature) => return self.try_start(&feature),
-            Task::Canary => return self.find_own_canary(),
+            Task::Canary => return self.find_own_canary().map(Some),
             Task::Shrink(signature, cell) => {
                 let run = self.stored(cell)?;
-                let shrunk = self.shrink(&signature, &run, gate)?;
+                let shrunk = self.shrink(&signature, &run)?;
                 let needs = shrunk
                     .as_ref()
                     .map_or_else(|| "no trial had a result".into(), |shrunk| shrunk.needs.join(" "));
@@ -412,19 +378,18 @@ impl Explorer<'_> {
                 self.amend(cell, |facts| {
                     facts.shrunk.extend(shrunk.map(|shrunk| (signature.clone(), shrunk)));
                 })?;
-                return Ok(format!("shrunk {signature}: {needs}"));
+                return Ok(Some(format!("shrunk {signature}: {needs}")));
             }
         };
-        self.state().has_drawn = true;
         let made = self.make(&settings, Purpose::Drawn)?;
-        let is_wasted = !self.triage(&made.stored).is_conclusive() || made.lacked_cpu_for_situations();
+        let is_wasted = !self.triage(&made.stored).is_conclusive();
         if let Some(fewer) = gate.note(made.stored.is_overloaded && is_wasted) {
             let fewest = &mut self.state().fewest_clusters;
             *fewest = Some(fewest.map_or(fewer, |fewest| fewest.min(fewer)));
         }
         match self.find_refused(&made, &settings)? {
-            Some(line) => self.end_trial(made).map(|()| line),
-            None => self.announce(made),
+            Some(line) => self.end_trial(made).map(|()| Some(line)),
+            None => self.announce(made).map(Some),
         }
     }
 
@@ -435,36 +400,16 @@ impl Explorer<'_> {
             self.shard.index(std::mem::replace(started, *started + 1))
         };
         let is_disposable = purpose != Purpose::Reference && !self.space.is_given("keep");
-        let may_ask = matches!(purpose, Purpose::Drawn | Purpose::Trial)
-            && self.state().quiet_s <= QUIET_SHARE * self.night.runner.spent().as_secs_f64();
-        let quiet = may_ask.then(|| self.night.folder.path.join(MEASURED_FILE));
-        let cell = Cell {
-            arguments: flags::words(&flags),
-            quiet,
-            is_disposable,
-            ..Cell::drawn(index, &plan.arguments)
-        };
+        let cell =
+            Cell { arguments: flags::words(&flags), is_disposable, ..Cell::drawn(index, &plan.arguments) };
         let key = match purpose {
             Purpose::Trial => format!("{TRIAL}{index}"),
             Purpose::Canary => format!("{OWN_CANARY}{index}"),
-            Purpose::Reference | Purpose::Drawn | Purpose::Alone => cell.key(),
+            Purpose::Reference | Purpose::Drawn => cell.key(),
         };
         let mut stored = self.night.run(&cell, &key)?;
-        (stored.facts.is_drawn, stored.facts.was_alone) =
-            (purpose != Purpose::Reference, purpose == Purpose::Alone);
-        let had_company =
-            self.night.runner.jobs > 1 && !matches!(purpose, Purpose::Reference | Purpose::Alone);
+        stored.facts.is_drawn = purpose != Purpose::Reference;
         let results = self.folder(&stored)?.map(|folder| folder.results()).transpose()?;
-        self.state().quiet_s +=
-            results.as_ref().and_then(quiet::outcome).map_or(0.0, |_| stored.seconds / 2.0);
-        if let Some(results) = results.as_ref().filter(|_| had_company && stored.is_overloaded) {
-            let mut violations = stored.facts.violations.clone();
-            quiet::doubt_time_limits(results, &mut violations);
-            set_violations(&mut stored, violations);
-            if stored.verdict != results.verdict {
-                stored.sentence.insert_str(0, "The clusters of this night had overloaded the machine. ");
-            }
-        }
         if !self.triage(&stored).is_conclusive() {
             // A fault that never took effect is not in the ledger, but it may be why the run proves nothing.
             stored.facts.example.features = features::of_plan(&plan);

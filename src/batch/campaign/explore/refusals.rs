@@ -4,7 +4,6 @@
 //! A setting that has started in an earlier night is not lacking. If it no longer starts, that is a violation.
 
 use rafture_checker::verdict::Verdict;
-use rafture_reports::campaign::failures::Accepted;
 use rafture_reports::campaign::{Feature, Features, Setup};
 use rafture_reports::results::violations::{Kind, Violation};
 
@@ -12,7 +11,7 @@ use super::settings::Settings;
 use super::{Explorer, MEASURED_FILE, Made, Purpose, State};
 use crate::batch::campaign::night_folder::{self, NightFolder};
 use crate::batch::journal::write_json;
-use crate::batch::triage::{Triaged, set_violations};
+use crate::batch::triage::set_violations;
 use crate::error::Error;
 use crate::run::features;
 use crate::workers;
@@ -40,33 +39,16 @@ impl Made {
             && operations.is_some_and(|check| check.verdict == Verdict::Harness)
     }
 
-    /// The kind of fault that the system has refused each time, if the run proves nothing.
-    fn refused_fault(&self, accepted: &[Accepted]) -> Option<&str> {
-        let results = self
-            .results
-            .as_ref()
-            .filter(|_| Triaged::alone(&self.stored, accepted).verdict() == Verdict::Vacuous)?;
-        results.figure(|figures| figures.refused.as_deref())
+    /// The kind of fault that the system has refused each time.
+    fn refused_fault(&self) -> Option<&str> {
+        self.results.as_ref()?.figure(|figures| figures.refused.as_deref())
     }
 }
 
 impl Explorer<'_> {
-    /// Starts a cluster with another value of each option. Otherwise most of the first runs would meet the same unknown option.
-    pub(super) fn try_options(&self) -> Result<(), Error> {
-        let others =
-            self.space.options.iter().filter_map(|(name, values)| Some(format!("{name}={}", values.get(1)?)));
-        let all = others.fold(self.bare_start(), |all, option| all.with("option", option));
-        if self.space.changed_options(&all).len() > 2 && self.space.plan(&all).is_ok() && !self.is_over() {
-            let made = self.make(&all, Purpose::Trial)?;
-            self.find_refused(&made, &all)?.into_iter().for_each(|line| tracing::info!("{line}"));
-            self.end_trial(made)?;
-        }
-        Ok(())
-    }
-
     /// Returns a line for the user if this run has failed for something that the program lacks.
     pub(super) fn find_refused(&self, made: &Made, settings: &Settings) -> Result<Option<String>, Error> {
-        match made.refused_fault(self.accepted()) {
+        match made.refused_fault() {
             Some(kind) if self.lacks_fault(kind)? => {
                 Ok(Some(format!("the system refuses `{kind}`, so the night leaves that out")))
             }
@@ -129,7 +111,7 @@ impl Explorer<'_> {
             && self.state().tried_alone.insert(kind.to_owned())
         {
             let made = self.make(&alone, Purpose::Trial)?;
-            if made.refused_fault(self.accepted()) == Some(kind) {
+            if made.refused_fault() == Some(kind) {
                 self.refuse(kind, &made)?;
             }
             self.end_trial(made)?;

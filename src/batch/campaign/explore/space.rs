@@ -14,15 +14,18 @@ use rafture_workloads::systems::guarantees::{self, GivesUp, Guarantees};
 use rafture_workloads::systems::{Leadership, System};
 use rafture_workloads::workload;
 
+use super::draw::time;
+use super::measure::Measured;
 use super::settings::{Settings, key};
 use crate::batch::campaign::campaign_file::{Campaign, meaning};
+use crate::duration::Span;
 use crate::error::Error;
 use crate::run::features;
 use crate::run::flags::Flag;
-use crate::run::{Arguments, FaultList, ListedFault, RunPlan};
+use crate::run::{Arguments, FaultList, RunPlan, STORM};
 
 /// The flags that a night chooses.
-const DRAWN: &str = "nodes workload option rate concurrency operation-timeout election-timeout heartbeat faults files interval \
+const DRAWN: &str = "nodes workload option rate concurrency operation-timeout election-timeout heartbeat faults storm files interval \
                      time-limit recovery-time seed crash-images";
 pub(super) const CRASH_IMAGES: &str = "crash-images";
 /// A system whose usual workload is one of these guarantees less than linearizability. For other systems they add nothing.
@@ -161,7 +164,7 @@ impl Space {
     /// The default faults of a long run are those that this machine allows, and that the system should survive.
     fn fair_faults(&self) -> Result<FaultList, Error> {
         let long = meaning(&self.flags(&self.plain())).map_err(Error::Argument)?;
-        let time_limit = Some(crate::duration::Span(std::time::Duration::from_secs(120)));
+        let time_limit = Some(Span(std::time::Duration::from_secs(120)));
         let chosen =
             RunPlan::new(&Arguments { faults: None, time_limit, upgrade_to: None, ..long })?.arguments.faults;
         let mut all = Vec::from_iter(chosen.iter().flat_map(|list| list.iter()).map(|fault| fault.spec));
@@ -182,37 +185,67 @@ impl Space {
         let all = all.into_iter().map(|fault| {
             if fault.is("crash-point") && is_avoided(fault) { features::killing_crash_point() } else { fault }
         });
-        Ok(all.filter(|&fault| !is_avoided(fault)).collect())
+        let mut all = Vec::from_iter(all.filter(|&fault| !is_avoided(fault)));
+        // A system that keeps its writes in a power loss must not acknowledge those that its disk has refused.
+        let io_error = FaultSpec::recorded("io-error");
+        if all.iter().any(|fault| fault.is(POWER_LOSS)) && !all.contains(&io_error) && !is_avoided(io_error) {
+            all.push(io_error);
+        }
+        Ok(all.into_iter().collect())
     }
 
-    /// A situation chooses targets and strengths by itself. So it cannot use a fault for which the user has limited those.
-    pub(super) fn faults_for_situations(&self) -> Vec<FaultSpec> {
+    /// The faults of the night, with the partition of the clients that situations use.
+    pub(super) fn storm_faults(&self) -> Vec<FaultSpec> {
         // Lossy links need the same network namespaces.
-        let clients = (self.faults.has("loss") && self.has_open("partition"))
-            .then(|| ListedFault::from(FaultSpec::recorded("partition:clients")));
-        features::faults_for_situations(&self.faults.iter().cloned().chain(clients).collect(), &*self.system)
+        let clients = Some(FaultSpec::recorded("partition:clients"))
+            .filter(|clients| self.faults.has("loss") && self.has_open("partition") && !self.avoids(clients));
+        self.faults.iter().map(|fault| fault.spec).chain(clients).collect()
     }
 
-    /// Those for which the night has the nodes and the faults.
-    pub(super) fn situations(&self) -> Vec<Situation> {
-        let (allowed, nodes) = (self.faults_for_situations(), self.sizes.iter().copied().max().unwrap_or(1));
-        let outline = Outline::of(&*self.system, nodes);
+    /// The `--interval` of a storm. A plan cannot tell the usual one from none, and would then time the faults by the election timeout.
+    pub(super) fn pace(&self, measured: &Measured) -> Span {
+        let pace = time(measured.pace_s());
+        if pace.0 == self.usual.interval.0 { time(measured.pace_s() + 0.1) } else { pace }
+    }
+
+    /// The situations for which a storm has the nodes and the faults, each with the number of its sequences.
+    pub(super) fn situations_for(&self, storm: &Settings) -> Vec<(Situation, usize)> {
+        let Ok((plan, _)) = self.plan(storm) else { return Vec::new() };
+        let (outline, list) = (
+            Outline::of(&*self.system, plan.arguments.nodes),
+            Vec::from_iter(storm.faults().iter().map(|one| one.spec)),
+        );
+        let tour = Tour::within_storm(
+            &list,
+            features::avoided(&*self.system),
+            outline.parts,
+            self.usual.interval.0,
+            0,
+        );
+        let Some(tour) = tour.ok().filter(|_| plan.arguments.storm && !self.is_given("faults")) else {
+            return Vec::new();
+        };
         let is_possible = |one: &Situation| {
             one.lack(outline.kinds.len(), outline.groups()).is_none()
-                && Tour::new(&[&[one.spec()], &allowed[..]].concat(), outline.parts, self.usual.interval.0, 0)
-                    .is_ok_and(|tour| tour.needs().is_ok())
+                && (one.proof() != Some(Proof::NewLogFile) || plan.may_fill_log(&*self.system))
         };
-        let may_fill_log = self.plan(&self.plain()).is_ok_and(|(plan, _)| plan.may_fill_log(&*self.system));
-        let all = SITUATIONS.iter().filter(|one| may_fill_log || one.proof() != Some(Proof::NewLogFile));
-        let possible = all.copied().filter(|one| !self.is_given("faults") && is_possible(one));
+        let possible = SITUATIONS.iter().copied().filter(is_possible).map(|one| (one, tour.choices(one)));
         // The parts of a cluster are often tested one by one, so the situations between them come first.
-        let (of_parts, others): (Vec<_>, Vec<_>) = possible.partition(|one| one.lack(0, 0).is_some());
+        let (of_parts, others): (Vec<_>, Vec<_>) =
+            possible.filter(|(_, count)| *count > 0).partition(|(one, _)| one.lack(0, 0).is_some());
         [of_parts, others].concat()
     }
 
     /// Whether the night may use this kind of fault with any shape, strength and target.
     pub(super) fn has_open(&self, kind: &str) -> bool {
         self.faults.contains(&FaultSpec::recorded(kind).into())
+    }
+
+    /// Whether the system avoids a fault that the night would choose by itself.
+    pub(super) fn avoids(&self, fault: &FaultSpec) -> bool {
+        features::avoided(&*self.system)
+            .iter()
+            .any(|one| (one.shape.is_some() || one.target.is_some()) && one.covers(fault))
     }
 
     /// `option` is `NAME=VALUE`.
@@ -299,15 +332,8 @@ impl Space {
         let plan = RunPlan::new(&meaning(&flags).map_err(Error::Argument)?)?;
         flags.retain(|flag| plan.ignores(flag, &*self.system).is_none());
         let loses_durability = features::gives_up_durability(&plan.arguments, &*self.system);
-        // The user may ask for a whole kind that the system avoids.
-        let mut avoided = features::avoided(&*self.system);
-        avoided.retain(|one| one.shape.is_some() || one.target.is_some());
-        let is_unfair = loses_durability && features::of_plan(&plan).has(POWER_LOSS)
-            || plan
-                .schedule
-                .faults
-                .iter()
-                .any(|planned| avoided.iter().any(|one| one.covers(&planned.fault.into())));
+        let is_unfair = loses_durability
+            && plan.schedule.injected().any(|fault| features::needs_durability(fault.into()));
         match is_unfair {
             true => Err(Error::Argument(
                 "the system does not guarantee to survive these faults with these options".into(),
@@ -339,9 +365,16 @@ impl Space {
         possible
             .faults
             .extend(self.faults.iter().map(|fault| (fault.spec.kind.to_string(), BTreeMap::new())));
-        possible
-            .situations
-            .extend(self.situations().iter().map(|one| (one.name.into(), Visits::none(one.what))));
+        let nodes = self.sizes.iter().copied().max().unwrap_or(1);
+        let faults = self.storm_faults().into_iter().filter(|spec| spec.check(nodes).is_ok());
+        let largest = self
+            .plain()
+            .with_nodes(nodes)
+            .with_faults(faults.collect())
+            .with(STORM, true)
+            .with("time-limit", "1s");
+        let situations = self.situations_for(&largest).into_iter();
+        possible.situations.extend(situations.map(|(one, _)| (one.name.into(), Visits::none(one.what))));
         possible
     }
 }

@@ -70,7 +70,7 @@ fn night(runs: &[&str], setup: Setup, before: Option<&Night>) -> Night {
             run.facts.proof =
                 serde_json::from_value(json!({"checks": {"recovery": "proved"}})).expect("checks");
         }
-        run.facts.has_passed_alone = names.ends_with('!');
+        run.facts.is_refuted = names.ends_with('!');
         (run.facts.example.features, run.facts.is_drawn) =
             (features.split_whitespace().collect(), setup.is_exploring);
         run
