@@ -35,6 +35,7 @@ const EXAMPLES: &[&str] = &[
     "exact = true",
     "disturb = 3; exact = true",
     "crash-images = '5s'",
+    "storm = true",
     "pack = true; exact = true",
     "with = ['DIR/hosts', 'DIR/checks']; exact = true",
     "kernel = 'DIR/program'; exact = true",
@@ -224,7 +225,8 @@ fn all_booleans_have_the_same_spellings() {
             tried.insert(name.to_owned());
         }
     }
-    let all = "exact fail-fast keep-going late-messages observer pack pre-vote self-checks trial-crashes";
+    let all =
+        "exact fail-fast keep-going late-messages observer pack pre-vote self-checks storm trial-crashes";
     assert_eq!(Vec::from_iter(tried).join(" "), all);
     let run =
         arguments("run", &["--observer=no", "--self-checks", "--pack=off", "--exact=1"].map(String::from));

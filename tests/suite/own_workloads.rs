@@ -148,6 +148,21 @@ fn own_and_built_in_workloads_share_a_run_and_its_history_is_judged_again() {
 }
 
 #[test]
+fn a_broken_rule_ends_its_run_and_a_kept_one_does_not() {
+    for (rule, workloads, code) in
+        [("-result", "tickets", 1), ("-result", "tickets,register", 1), ("result", "tickets", 0)]
+    {
+        let folder = own(&[("grows = \"result\"", &format!("grows = \"{rule}\""))]);
+        let limit = if code == 0 { "2s" } else { "1h" };
+        let line = format!(
+            "run --system own.toml --workload {workloads} --rate 100 --faults none --time-limit {limit} --recovery-time 0s"
+        );
+        let Some(run) = Run::in_folder(folder, &line) else { return };
+        run.assert_ends(code, if code == 0 { "" } else { "given-twice" });
+    }
+}
+
+#[test]
 #[ignore = "second tier: needs Python"]
 fn each_kind_of_checker_finds_lost_data() {
     need!(has_disk_faults());

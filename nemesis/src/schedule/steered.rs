@@ -459,7 +459,7 @@ mod tests {
     fn a_wrong_list_is_refused_with_a_hint() {
         for (list, nodes, message) in [
             ("situation:old-lgo", 3, "hint: one of old-log, "),
-            ("situation:old-log", 3, "--faults situation:old-log,kill,partition,pause"),
+            ("situation:old-log", 3, "--faults situation:old-log,kill,partition,snapshot"),
             ("situation:old-log,partition", 1, "--nodes 3"),
             ("situation:old-log,kill@n1", 3, "(hint: `kill`)"),
             ("situation:old-log@n1", 3, "unknown target"),

@@ -116,7 +116,7 @@ impl Storm {
     /// A line for the user, if a situation is not possible or the storm is too long.
     pub fn schedule(&self, limit: Duration) -> Result<Schedule, String> {
         let limit_ms = limit.as_millis() as u64;
-        let (mut faults, mut at_ms, mut least_ms) = (Vec::new(), LEAD_MS.min(limit_ms / 10), 0);
+        let (mut faults, mut at_ms, mut least_ms) = (Vec::new(), LEAD_MS, 0);
         // A full log makes all later snapshots slow, so it comes only once.
         let situations = self.tour.situations.iter();
         let repeated = situations.clone().filter(|(one, _)| one.proof() != Some(Proof::NewLogFile));

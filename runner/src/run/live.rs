@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures_util::future::OptionFuture;
+use futures_util::future::{OptionFuture, join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use rafture_checker::consistency::Consistency;
 use rafture_checker::online::OnlineChecker;
@@ -28,6 +28,7 @@ use super::cluster_admin::SystemAdmin;
 use super::fault_activity::FaultActivity;
 use super::images::Start;
 use super::own_checks::OwnChecks;
+use super::own_rules::await_broken_rule;
 use super::patience::Patience;
 use super::progress::{self, Progress};
 use super::roll_call::RollCall;
@@ -218,6 +219,19 @@ impl<'a> Live<'a> {
                 halt.on_violation.send_replace(true);
             }
         };
+        let ruled = self.workloads.iter().filter_map(|one| one.as_own()).filter(|own| own.has_rules());
+        let rules = ruled
+            .filter(|_| {
+                plan.arguments.model.is_none()
+                    && !plan.arguments.keeps_going()
+                    && !plan.arguments.exact
+                    && self.start.is_none()
+            })
+            .map(async |own| {
+                let part = (self.workloads.len() > 1).then(|| own.name());
+                await_broken_rule(own, &self.folder.join("history.jsonl"), part).await;
+                halt.on_violation.send_replace(true);
+            });
         let self_checks = async {
             if plan.arguments.fails_fast() && system.profile().writes_traces {
                 await_failed_self_check(&self.node_folders).await;
@@ -237,6 +251,7 @@ impl<'a> Live<'a> {
             reserves,
             client,
             answers,
+            join_all(rules),
             self_checks,
             admin.watch_starts(&self.starts),
             self.roll_call.learn_refusals(recorder, || !self.activity.was_active_since(0)),

@@ -21,7 +21,7 @@
 //! | `exact` | the same in an emulated machine, where it repeats exactly |
 //! | `build` | which build of a server a run tests |
 //! | `history` | reads the history back from its file |
-//! | `own_checks` | the programs of `--checks` |
+//! | `own_checks`, `own_rules` | the programs of `--checks`; the rules of an own workload, while the run goes on |
 //! | `cluster_admin` | what faults ask the system for: its leader, a membership change |
 //! | `parts` | the same for a cluster with kinds of nodes or groups |
 //! | `progress`, `fault_activity` | the progress line, and whether faults are active |
@@ -60,6 +60,7 @@ mod machine_monitor;
 mod maelstrom;
 mod observation;
 mod own_checks;
+mod own_rules;
 pub mod packages;
 mod parts;
 mod patience;

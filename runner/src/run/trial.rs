@@ -51,8 +51,14 @@ pub fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Error> {
     own.retain(|one| workload.is_none_or(|names| names.split(',').any(|name| name == one.name())));
     process::prepare_run(plan.arguments.local_network()?);
     let mut stop = interrupt::watch("the cluster is stopped")?;
-    let mut examination =
-        Examination { trial: &trial, plan: &plan, first_failure: None, operator: None, groups: None };
+    let mut examination = Examination {
+        trial: &trial,
+        plan: &plan,
+        start: Duration::ZERO,
+        first_failure: None,
+        operator: None,
+        groups: None,
+    };
     let examine = || {
         let hosts = check_requirements(&plan, &*trial.system())?;
         let control = control_runtime(&hosts)?;
@@ -110,11 +116,19 @@ pub fn examine(name: &str, workload: Option<&str>) -> Result<Verdict, Error> {
         "\nall parts work; next: {}",
         as_started(&format!("rafture run --system {}{nodes}", quoted(name)))
     );
-    let night = as_started(&format!("rafture campaign --system {} --time-budget 10m", quoted(name)));
-    println!(
-        "that run has one workload and the usual faults; a night tries all that you have described: {night}"
+    let minutes = night_minutes(
+        examination.start,
+        plan.arguments.election_timeout_of(&*trial.system()).unwrap_or_default(),
     );
+    let night = as_started(&format!("rafture campaign --system {} --time-budget {minutes}m", quoted(name)));
+    println!("that run has one workload and the usual faults; a night tries all that you have described");
+    println!("with the start and the elections of this server, it needs about {minutes} minutes: {night}");
     Ok(Verdict::Valid)
+}
+
+/// About the time in which a night on two cores gives each situation an attempt. Most of it goes into restarts and elections.
+fn night_minutes(start: Duration, election: Duration) -> u64 {
+    (Duration::from_secs(240) + 40 * start + 60 * election).as_secs().div_ceil(300) * 5
 }
 
 /// The flags for a small cluster of this system, with `workload` or one that the system supports.
@@ -155,6 +169,8 @@ fn plan(
 struct Examination<'a> {
     trial: &'a SmokeTest,
     plan: &'a RunPlan,
+    /// The time until the cluster was ready.
+    start: Duration,
     /// The first part that does not work. The later failures often follow from it.
     first_failure: Option<String>,
     /// `None` until the cluster has started.
@@ -190,8 +206,9 @@ impl Examination<'_> {
         let started =
             self.with_progress(&layout, 0, cluster.start()).await.map_err(|error| error.to_string());
         let is_up = started.is_ok();
+        self.start = began.elapsed();
         let mut start =
-            PartResult::new("start", started.map(|()| format!("it is ready after {:.1?}", began.elapsed())));
+            PartResult::new("start", started.map(|()| format!("it is ready after {:.1?}", self.start)));
         start.transcript.push(command(cluster));
         self.show(start);
         if !is_up {

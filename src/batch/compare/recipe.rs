@@ -184,7 +184,7 @@ pub(super) fn light_run(system: Option<&Flag>, typed: &[Flag]) -> Result<Argumen
 /// The text of a schedule in which each fault lasts until the clients write again. `None` if the user has chosen the faults.
 pub(super) fn failovers(sides: &[Arguments; 2], typed: &[Flag]) -> Result<Option<String>, Error> {
     let has = |names: &[&str]| typed.iter().any(|flag| names.contains(&&*flag.name));
-    if has(&["faults", "schedule"]) {
+    if has(&["faults", "schedule", "storm"]) {
         return Ok(None);
     }
     require(

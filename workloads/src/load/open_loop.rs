@@ -62,7 +62,10 @@ impl Brake {
         if now - self.counted.0 >= BRAKE_INTERVAL {
             let (counts, (since, before)) = (counts(), self.counted);
             let (ok, others) = (counts.ok - before.ok, counts.fail + counts.info - before.fail - before.info);
-            self.failing_since = (ok == 0 || 10 * ok < others).then(|| self.failing_since.unwrap_or(since));
+            // While it acts, there are so few outcomes that one success says little.
+            let ratio = if self.failing_since.is_some() { 2 } else { 10 };
+            self.failing_since =
+                (ok == 0 || ratio * ok < others).then(|| self.failing_since.unwrap_or(since));
             self.counted = (now, counts);
         }
         let is_braking = self.failing_since.is_some_and(|since| now - since >= self.delay);

@@ -25,7 +25,7 @@ const KEPT_OF_FREQUENT: usize = 8;
 const FREQUENT: u64 = 50;
 /// The most images of a run.
 const IMAGES_MAX: usize = 4000;
-/// The disks are frozen for at most this share of the time, apart from bursts of this length.
+/// The disks are frozen for at most this share of the time, apart from bursts of this length, or of twice that for new operations.
 const FROZEN_SHARE: f64 = 0.05;
 const BURST: Duration = Duration::from_secs(3);
 /// An image shows so many operations before its own, and after it.
@@ -103,13 +103,13 @@ impl Choice {
         own.latest.drain(..own.latest.len().saturating_sub(SHADOW));
 
         let class = |side, shadow| Class { point: point.clone(), side, shadow };
-        let before = self.place(class(Side::Before, None));
+        let before = self.place(class(Side::Before, None), catalog);
         // The state before an operation is that after the one before it, so one side is enough in a shadow.
-        let in_shadow = shadow.and_then(|shadow| self.place(class(Side::After, Some(shadow))));
-        (number, [before, in_shadow.or_else(|| self.place(class(Side::After, None)))])
+        let in_shadow = shadow.and_then(|shadow| self.place(class(Side::After, Some(shadow)), catalog));
+        (number, [before, in_shadow.or_else(|| self.place(class(Side::After, None), catalog))])
     }
 
-    fn place(&mut self, class: Class) -> Option<Place> {
+    fn place(&mut self, class: Class, catalog: &Catalog) -> Option<Place> {
         let now = Instant::now();
         let credit_s = self.credit.0 + FROZEN_SHARE * (now - self.credit.1).as_secs_f64();
         self.credit = (credit_s.min(BURST.as_secs_f64()), now);
@@ -118,6 +118,8 @@ impl Choice {
         let kept = if *seen > FREQUENT && class.shadow.is_none() { KEPT_OF_FREQUENT } else { KEPT };
         // Most of the time is left for the first images of each class, and half of the memory.
         let (of_time, share) = match images.len() {
+            // On a busy machine, a few restarts use up the time. A snapshot that comes only once must still get its images.
+            0 if catalog.seen(class.shadow.as_ref().unwrap_or(&class.point)) <= 1 => (2.0, 1.0),
             0 => (1.0, 1.0),
             1..KEPT => (0.5, 0.5),
             _ => (0.05, 0.5),

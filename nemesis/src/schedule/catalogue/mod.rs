@@ -1,4 +1,4 @@
-//! The sequences of faults that lead to each situation, as data. Nights take all of them, and long runs take those with fixed times.
+//! The sequences of faults that lead to each situation, as data. Storms and tours take the ordered ones, and long runs those with fixed times.
 //!
 //! A good sequence has two parts. The first reaches the situation. The second lets a client or the observer see the harm, for example by
 //! making the damaged node the leader. No sequence is written for one system or one known bug.

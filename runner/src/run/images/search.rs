@@ -28,7 +28,7 @@ use crate::run::process;
 use crate::run::verdict::{self, Evidence};
 use crate::workers::NO_PANIC;
 
-/// In a night, each of the two tests gets this share of the CPU time of the run. Each second run has images, so that is a quarter of all.
+/// In a night, each of the two tests gets this share of the CPU time of the run.
 const NIGHT_SHARE: f64 = 1.0 / 3.0;
 /// While rare points are untried, the quick tests get up to this share, and at least this time. The forks get a third of that.
 const URGENT_SHARE: f64 = 1.0;
@@ -162,6 +162,8 @@ impl Search<'_> {
         let (before, random) = (pace::cpu_time(), ChaCha8Rng::seed_from_u64(self.site.plan.arguments.seed));
         let of_run = Duration::from_secs_f64(self.state().tested.figures.run_cpu_s);
         let (queue, mut queued) = (Mutex::new(Queue::new(test, self.memory, random)), 0);
+        // In a night, a frequent failure would hide the others.
+        let is_new = |one: &Violation| !process::is_drawn() || self.memory.tries(&one.most_exact()) <= 1;
         let ends_at_failure = !self.site.plan.arguments.keeps_going();
         let next = || {
             let (mut queue, state) = (queue.lock().expect(NO_PANIC), self.state());
@@ -173,7 +175,7 @@ impl Search<'_> {
             };
             let is_over = Instant::now() > deadline
                 || process::is_drawn() && pace::cpu_time() - before > share
-                || ends_at_failure && !state.tested.found.is_empty()
+                || ends_at_failure && state.tested.found.iter().any(is_new)
                 || *self.site.stop.borrow()
                 || state.tested.figures.obstacle.is_some()
                 || Reserve::TO_START.shortage(self.folder).is_some();

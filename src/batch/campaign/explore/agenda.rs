@@ -52,6 +52,8 @@ pub(super) struct Agenda {
     pub(super) needs_canary: bool,
     /// How many runs were drawn.
     drawn: usize,
+    /// The turns whose runs had a setting that the program lacks.
+    pub(super) lost_turns: Vec<usize>,
     /// How many storms have got each situation, by its name and by whether they had a single node.
     dealt: BTreeMap<(&'static str, bool), usize>,
     /// Why the runs can have no crash images, if one has found that.
@@ -63,7 +65,8 @@ pub(super) struct Agenda {
 
 pub(super) enum Task {
     Measure(Step),
-    Run(Settings),
+    /// A drawn run has its turn.
+    Run(Settings, Option<usize>),
     SecondTry(usize),
     Start(String),
     Shrink(String, usize),
@@ -104,7 +107,7 @@ impl Explorer<'_> {
         while let Some((key, settings)) = agenda.earlier.pop_front() {
             if tally.runs_with(&key) == 0 && self.space.plan(&settings).is_ok() {
                 agenda.earlier.retain(|(other, _)| share < EARLIER_SHARE || *other != key);
-                return Ok(Some(Task::Run(settings)));
+                return Ok(Some(Task::Run(settings, None)));
             }
         }
         // A doubt that is open at the end costs the night its verdict, so it does not wait for its share.
@@ -119,11 +122,11 @@ impl Explorer<'_> {
             agenda.shrinking += 1;
             return Ok(Some(Task::Shrink(signature, cell)));
         }
-        Ok(self.draw(state, random)?.map(Task::Run))
+        self.draw(state, random)
     }
 
     /// Draws a few runs for the next turn, and takes one of them by its worth.
-    fn draw(&self, state: &mut State, random: &mut ChaCha8Rng) -> Result<Option<Settings>, Error> {
+    fn draw(&self, state: &mut State, random: &mut ChaCha8Rng) -> Result<Option<Task>, Error> {
         let State { agenda, tally, measured, .. } = state;
         let room_s = self.left_s() - measured.overhead_s;
         let given_s = self
@@ -136,8 +139,17 @@ impl Explorer<'_> {
             return Ok(None);
         }
         let (mut candidates, mut refusal) = (Vec::new(), String::from("no cluster starts"));
-        for number in 1..=DRAWS_MAX {
-            let (seed, aim) = (self.seed(random.random_range(1..=999_999_999)), draw::aim(agenda.drawn));
+        let mut turn = 0;
+        for number in 0..DRAWS_MAX {
+            if number % CANDIDATES == 0 {
+                if !candidates.is_empty() {
+                    break;
+                }
+                // The size or the workload of a turn may be impossible. Then the next one follows.
+                turn = agenda.lost_turns.pop().unwrap_or(agenda.drawn);
+                agenda.drawn = agenda.drawn.max(turn + 1);
+            }
+            let (seed, aim) = (self.seed(random.random_range(1..=999_999_999)), draw::aim(turn));
             // The tests of the images need their part of the rest too.
             let room_s = if aim == Aim::Images && self.space.has_images { room_s / 2.0 } else { room_s };
             let length_s = draw::length_s(aim, measured, self.night.runner.spent())
@@ -151,8 +163,7 @@ impl Explorer<'_> {
                     .map_or(0.0, |ms| ms as f64 / 1e3 + self.space.usual.interval.0.as_secs_f64())
                     .ceil(),
             );
-            let settings =
-                draw::run(&self.space, measured, seed, agenda.drawn).with("time-limit", time(length_s));
+            let settings = draw::run(&self.space, measured, seed, turn).with("time-limit", time(length_s));
             match self.space.plan(&settings).map(|(plan, _)| features::of_plan(&plan)) {
                 Ok(features)
                     if features.iter().any(|one| measured.refused.contains_key(&one.to_string())) => {}
@@ -160,13 +171,6 @@ impl Explorer<'_> {
                     candidates.push(((settings, aim, given_s.unwrap_or(length_s)), tally.worth(&features)))
                 }
                 Err(error) => refusal = error.to_string(),
-            }
-            if number % CANDIDATES == 0 {
-                // The size or the workload of a turn may be impossible.
-                agenda.drawn += 1;
-                if !candidates.is_empty() {
-                    break;
-                }
             }
         }
         let chosen = candidates.choose_weighted(random, |(_, worth)| *worth);
@@ -178,7 +182,8 @@ impl Explorer<'_> {
         let with_images =
             settings.clone().with(CRASH_IMAGES, time((room_s - length_s).clamp(IMAGES_MIN_S, IMAGES_MAX_S)));
         let has_images = *aim == Aim::Images && self.space.has_images && agenda.image_obstacle.is_none();
-        Ok(Some(if has_images && self.space.plan(&with_images).is_ok() { with_images } else { settings }))
+        let has_images = has_images && self.space.plan(&with_images).is_ok();
+        Ok(Some(Task::Run(if has_images { with_images } else { settings }, Some(turn))))
     }
 
     /// Adds the `count` situations that the night has dealt least, for the number of their sequences. Each comes once before any comes twice.

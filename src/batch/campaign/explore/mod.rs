@@ -352,10 +352,12 @@ impl Explorer<'_> {
 
     /// Returns the line for the user.
     fn work(&self, task: Task, permit: Permit<'_>, gate: &Gate) -> Result<Option<String>, Error> {
-        let settings = match task {
+        let (settings, turn) = match task {
             // A run that ends at a well-known violation would not test what comes after it.
-            Task::Run(settings) if self.state().tally.should_keep_going() => settings.with(KEEP_GOING, true),
-            Task::Run(settings) => settings,
+            Task::Run(settings, turn) if self.state().tally.should_keep_going() => {
+                (settings.with(KEEP_GOING, true), turn)
+            }
+            Task::Run(settings, turn) => (settings, turn),
             Task::Measure(step) => return self.measure(step),
             Task::SecondTry(cell) => return self.try_again(cell).map(Some),
             Task::Start(feature) => {
@@ -388,7 +390,11 @@ impl Explorer<'_> {
             *fewest = Some(fewest.map_or(fewer, |fewest| fewest.min(fewer)));
         }
         match self.find_refused(&made, &settings)? {
-            Some(line) => self.end_trial(made).map(|()| Some(line)),
+            Some(line) => {
+                self.state().agenda.lost_turns.extend(turn);
+                self.state().agenda.take_back(&settings, &BTreeMap::new());
+                self.end_trial(made).map(|()| Some(line))
+            }
             None => self.announce(made).map(Some),
         }
     }

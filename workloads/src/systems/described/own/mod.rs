@@ -102,8 +102,13 @@ impl OwnWorkload {
 
     /// Whether nothing else judges it. Then the history can be checked while it grows.
     pub fn has_only_built_in_model(&self) -> bool {
-        let is_alone = self.check().is_none() && self.described().rules.0.is_empty();
+        let is_alone = self.check().is_none() && !self.has_rules();
         is_alone && matches!(self.own_model(), Some(OwnModel::BuiltIn(_)))
+    }
+
+    /// Whether it has `rules`.
+    pub fn has_rules(&self) -> bool {
+        !self.described().rules.0.is_empty()
     }
 
     /// The program that reads the whole history.
