@@ -11,6 +11,8 @@ use crate::workers;
 
 /// The clusters may keep the CPUs busy for this share of the time. The rest is for bursts, such as restarts.
 const BUSY_MAX: f64 = 0.85;
+/// They may take this share even if other programs want all CPUs. Clusters that mostly wait would otherwise hardly test anything.
+const SHARE_MIN: f64 = 0.35;
 const OBSERVATION: Duration = Duration::from_secs(1);
 /// The weight of the latest observation. The load of a run comes in bursts.
 const LATEST_WEIGHT: f64 = 0.25;
@@ -78,7 +80,7 @@ impl Capacity {
 
     /// `None` before the first observation.
     fn fitting(&self, cores: usize, others: f64) -> Option<usize> {
-        Some(((BUSY_MAX * cores as f64 - others) / self.cluster?) as usize)
+        Some(((BUSY_MAX * cores as f64 - others).max(SHARE_MIN * cores as f64) / self.cluster?) as usize)
     }
 }
 
@@ -115,7 +117,7 @@ mod tests {
         assert_eq!(fitting(0.6, 0.6, 4), Some(11));
         assert_eq!(fitting(1.4, 1.4, 2), Some(2));
         assert_eq!(fitting(2.0, 2.0, 4), Some(3), "a full machine gets fewer");
-        assert_eq!(fitting(2.0, 0.2, 2), Some(0));
+        assert_eq!(fitting(2.0, 0.3, 2), Some(4));
         assert_eq!(Capacity::default().fitting(2, 0.0), None);
     }
 }

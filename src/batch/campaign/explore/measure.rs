@@ -261,6 +261,8 @@ impl Explorer<'_> {
             && (is_for_all || self.space.plain_size() > 2);
         let limit_ms = rounds * (500 + wait_ms * faults.len() as u64);
         let settings = self.light().with_seed(self.seed(seed)).with_faults(FaultList::from_iter(steps));
+        // A run that is nearly all outage has done too little of its work.
+        let settings = settings.with("recovery-time", time(self.state().measured.election_s.clamp(1.0, 5.0)));
         let settings = settings.with("interval", "500ms").with("time-limit", time(limit_ms as f64 / 1e3));
         (is_open && self.space.plan(&settings).is_ok() && !self.is_over())
             .then(|| self.make(&settings, Purpose::Reference))
