@@ -58,7 +58,7 @@ fn the_images_of_a_correct_server_pass_and_are_deleted() {
 }
 
 #[test]
-#[ignore = "second tier: slow, and always in CI"]
+#[ignore = "second tier: it needs the machine for itself, for a minute or more"]
 fn a_server_that_cannot_restart_at_all_is_reported_without_a_crash_point() {
     need!(has_python());
     let broken = server("");
@@ -72,7 +72,7 @@ fn a_server_that_cannot_restart_at_all_is_reported_without_a_crash_point() {
 }
 
 #[test]
-#[ignore = "second tier: slow, and always in CI"]
+#[ignore = "second tier: it needs the machine for itself, for a minute or more"]
 fn a_panic_without_peers_counts_and_a_plain_exit_does_not() {
     need!(has_python());
     for (ending, limit, code, text) in
@@ -105,7 +105,7 @@ fn images_are_refused_where_they_cannot_be_fair() {
 }
 
 #[test]
-#[ignore = "second tier: slow, and always in CI"]
+#[ignore = "second tier: it needs the machine for itself, for a minute or more"]
 fn each_mistake_in_the_order_of_writes_is_found_and_no_twin_is_accused() {
     need!(has_python());
     for (mistake, signature) in MISTAKES {

@@ -1,12 +1,45 @@
-//! Runs that steer the cluster into situations. Their time limits are long, because a healthy cluster ends each wait early.
+//! Storms, and runs that steer the cluster into situations. The time limits of those are long, because a healthy cluster ends each wait early.
 
 use rafture_reports::RunFolder;
 use serde_json::Value;
 
-use crate::command::Run;
+use crate::command::{Folder, Run, has_python, need};
 
 fn visits(results: &Value) -> &[Value] {
     results["checkers"]["faults"]["situations"].as_array().unwrap_or_else(|| panic!("{results:#}"))
+}
+
+#[test]
+fn a_storm_has_its_situations_and_its_own_faults_and_begins_none_after_its_time_limit() {
+    let run = Run::plain(
+        "--nodes 3 --rate 100 --storm --faults situation:restart,kill,pause --time-limit 6s --recovery-time 0s --seed 1",
+    );
+    let results = run.assert_ends(0, "");
+    assert_eq!(visits(results)[0]["name"], "restart");
+    let faults = RunFolder::open(run.store.join("latest")).and_then(|run| run.faults()).expect("a ledger");
+    // A fault that was skipped has no time.
+    let times = Vec::from_iter(faults.iter().map(|fault| fault.planned_ns).filter(|&time_ns| time_ns > 0));
+    assert!(times[times.len() - 1] - times[0] < 7_000_000_000, "{faults:?}");
+    assert!(!run.file("faults.jsonl").contains("skipped"), "the rest of a storm is not due");
+}
+
+#[test]
+#[ignore = "second tier: a server in Python"]
+fn a_wait_for_service_outlasts_its_length_until_the_outage_is_a_violation() {
+    need!(has_python());
+    let description =
+        include_str!("../../README.md").split("```").find_map(|block| block.strip_prefix("toml\n"));
+    for (node, code, text) in [("n1", 1, "although a majority was healthy"), ("n2", 0, "")] {
+        let server = include_str!("../../examples/http-store/server.py");
+        let folder =
+            Folder::with(&[("mine.toml", description.expect("a description")), ("server.py", server)]);
+        let faults = format!("pause@{node}+0s..100ms,wait:service+0s..100ms --interval 1s --time-limit 2s");
+        let line = format!(
+            "run --system mine.toml --nodes 3 --rate 50 --serve-within 3s --recovery-time 0s --faults {faults}"
+        );
+        let Some(run) = Run::in_folder(folder, &line) else { return };
+        run.assert_ends(code, text);
+    }
 }
 
 #[test]
@@ -71,7 +104,8 @@ fn a_second_attempt_comes_only_if_the_first_has_had_no_snapshot() {
 #[ignore = "second tier: several runs"]
 fn the_situations_with_snapshots_and_log_files_are_proved_on_the_built_in_node() {
     for name in ["far-behind", "from-snapshot", "new-log-file"] {
-        let faults = format!("--faults situation:{name},kill,partition,snapshot --time-limit 2m");
+        // After a partition, TCP may still deliver what the follower has missed.
+        let faults = format!("--faults situation:{name},kill,snapshot --time-limit 2m");
         let run = Run::plain(&format!("--nodes 3 --rate 100 --seed 1 {faults}"));
         let results = run.assert_ends(0, "");
         assert!(visits(results).iter().any(|visit| visit["proved"] == true), "{name}: {:?}", visits(results));

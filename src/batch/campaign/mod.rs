@@ -271,6 +271,8 @@ impl CampaignRun<'_> {
         self.sum_up(true)?;
         until_interrupt(self.find_canary())?;
         self.folder.record.setup = explore::explore(self, shard, &journal, has_fixed_jobs)?;
+        // The last run may have been a trial, so `latest` may lead nowhere.
+        Store::open(&self.folder.store)?.delete_runs(&[])?;
         let is_complete = Some(self.runner.spent()) >= self.runner.budget;
         self.finish(is_complete)
     }

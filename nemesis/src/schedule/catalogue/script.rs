@@ -3,7 +3,7 @@
 //! A script is a list of phases, which [`THEN`] or [`at_ms`] separate. The time stands still during a wait. So the faults of a phase last
 //! through all of its waits.
 
-use super::Compaction::{ByItself, Restart, Transfer};
+use super::Compaction::{Restart, Transfer};
 use super::{Step, Wait};
 
 /// A schedule has only times, so each phase gets the shortest one.
@@ -24,7 +24,7 @@ pub(super) enum Line {
 
 /// The faults after which a node that is away needs a snapshot.
 pub(super) struct Compact {
-    /// Otherwise TCP delivers all that the node has missed. A restart of its peers does the same.
+    /// Otherwise TCP delivers all that the node has missed, even after the sender has ended.
     pub(super) reset: &'static str,
     /// Of each node that may lead afterwards.
     pub(super) restarts: &'static [&'static str],
@@ -93,7 +93,7 @@ pub(super) fn steps(script: &[Line]) -> Vec<Step> {
                 let brief = |phase, fault, wait| {
                     Step(now_ms + phase * PHASE_MS, now_ms + (phase + 1) * PHASE_MS, fault, wait)
                 };
-                steps.push(brief(0, reset, Wait::Only(&[ByItself, Transfer])));
+                steps.push(brief(0, reset, Wait::No));
                 steps.push(brief(0, "snapshot|else@all", Wait::No));
                 steps.push(brief(1, "transfer|else@n2", Wait::Only(&[Transfer])));
                 steps.extend(restarts.iter().map(|restart| brief(1, restart, Wait::Only(&[Restart]))));

@@ -163,8 +163,7 @@ impl Search<'_> {
         let of_run = Duration::from_secs_f64(self.state().tested.figures.run_cpu_s);
         let (queue, mut queued) = (Mutex::new(Queue::new(test, self.memory, random)), 0);
         // In a night, a frequent failure would hide the others.
-        let is_new = |one: &Violation| !process::is_drawn() || self.memory.tries(&one.most_exact()) <= 1;
-        let ends_at_failure = !self.site.plan.arguments.keeps_going();
+        let ends_at_failure = !self.site.plan.arguments.keeps_going() && !process::is_drawn();
         let next = || {
             let (mut queue, state) = (queue.lock().expect(NO_PANIC), self.state());
             queue.add(&state.candidates[std::mem::replace(&mut queued, state.candidates.len())..]);
@@ -173,9 +172,11 @@ impl Search<'_> {
                 (true, Test::Fork) => of_run.mul_f64(URGENT_SHARE).max(URGENT_MIN) / 3,
                 (false, _) => of_run.mul_f64(NIGHT_SHARE),
             };
+            // The tests that explain a failure must not use up the share.
+            let share = share * if state.tested.found.is_empty() { 1 } else { 2 };
             let is_over = Instant::now() > deadline
                 || process::is_drawn() && pace::cpu_time() - before > share
-                || ends_at_failure && state.tested.found.iter().any(is_new)
+                || ends_at_failure && !state.tested.found.is_empty()
                 || *self.site.stop.borrow()
                 || state.tested.figures.obstacle.is_some()
                 || Reserve::TO_START.shortage(self.folder).is_some();

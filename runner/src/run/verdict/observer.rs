@@ -115,7 +115,13 @@ fn judged(broken: &samples::BrokenPromise, evidence: &Evidence) -> Violation {
         Violation { first_node: first.filter(|first| violation.node.as_ref() != Some(first)), ..violation };
     let is_timed = matches!(broken.invariant, Calm | CatchUp | CheckQuorum | Members | PreVote | Transfer);
     if is_timed {
-        Slowness { time, limit: evidence.observed.catch_up, violation }.judged(evidence)
+        // More time makes up for a busy machine only where a node has work to finish.
+        let limit = if matches!(broken.invariant, CatchUp | Members | CheckQuorum) {
+            evidence.observed.catch_up
+        } else {
+            Duration::MAX
+        };
+        Slowness { time, limit, violation }.judged(evidence)
     } else {
         violation
     }

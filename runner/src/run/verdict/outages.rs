@@ -114,6 +114,12 @@ fn service_after_healing(evidence: &Evidence) -> Check {
             late(healed_ns..healed_ns + after_ns, sentence)
         }
         Ok(Some(_)) => None,
+        // A cluster that serves, but slowly or under changing leaders, has missed no limit. More time does not make up for a busy machine then.
+        Err(sentence)
+            if evidence.record.history.successes().any(|(invoked_ns, _)| invoked_ns > healed_ns) =>
+        {
+            Some(Slowness::new(NO_RECOVERY, healed_ns..service.end_ns, Duration::MAX, sentence.clone()))
+        }
         Err(sentence) => late(healed_ns..service.end_ns.max(healed_ns + 1), sentence.clone()),
     };
     let mut check = match &evidence.record.ending.service {

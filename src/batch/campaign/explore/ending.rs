@@ -5,7 +5,6 @@
 use std::fs;
 
 use rafture_checker::verdict::Verdict;
-use rafture_reports::RunFolder;
 use rafture_reports::campaign::coverage::Coverage;
 use rafture_reports::campaign::{Entry, Facts, Feature};
 
@@ -85,8 +84,11 @@ impl Explorer<'_> {
             self.keys(&made.stored).into_iter().chain(new_doubts).any(|key| state.tally.runs_with(&key) == 0)
                 || self.leading_keys(&made.stored).iter().any(|key| !state.led.contains(key));
         drop(state);
-        let remove = |folder: RunFolder| fs::remove_dir_all(folder.path()).map_err(unwritable(folder.path()));
-        if has_news { self.count(made) } else { self.folder(&made.stored)?.map_or(Ok(()), remove) }
+        if has_news {
+            return self.announce(made).map(|line| tracing::info!("{line}"));
+        }
+        let Some(folder) = self.folder(&made.stored)? else { return Ok(()) };
+        fs::remove_dir_all(folder.path()).map_err(unwritable(folder.path()))
     }
 
     /// A run that counts.

@@ -29,8 +29,10 @@ const RATE_FACTOR: f64 = 8.0;
 const BUSY_WAIT_SHARE: f64 = 0.7;
 /// A wait has time for several failovers. With this share of a restart as the time of a failover, it also has time for a restart.
 const RESTART_SHARE: f64 = 0.4;
+/// The time before such a fault. An outage of the writes alone counts only if many have succeeded before it.
+const LEAD_MS: u64 = 1500;
 /// A quick cluster loses its leader this often in the test of its failover.
-const FAILOVERS: u64 = 3;
+const FAILOVERS: u64 = 2;
 
 /// One of these runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -219,7 +221,8 @@ impl Explorer<'_> {
             false => (1..=self.space.plain_size()).map(|node| format!("pause@n{node}")).collect(),
         };
         let Some(made) = self.until_served(&targets, rounds, 2)? else { return Ok(None) };
-        if !*self.works.wait() {
+        // The run without faults is the simpler example of a failure that both have.
+        if !*self.works.wait() || !self.keys(&made.stored).is_empty() {
             return self.end_trial(made).map(|()| None);
         }
         let outages = self.outages_s(&made);
@@ -259,11 +262,13 @@ impl Explorer<'_> {
         let is_open = self.space.has_open(first.kind.name)
             && !self.space.avoids(&first)
             && (is_for_all || self.space.plain_size() > 2);
-        let limit_ms = rounds * (500 + wait_ms * faults.len() as u64);
+        let limit_ms = rounds * (LEAD_MS + wait_ms * faults.len() as u64);
         let settings = self.light().with_seed(self.seed(seed)).with_faults(FaultList::from_iter(steps));
         // A run that is nearly all outage has done too little of its work.
         let settings = settings.with("recovery-time", time(self.state().measured.election_s.clamp(1.0, 5.0)));
-        let settings = settings.with("interval", "500ms").with("time-limit", time(limit_ms as f64 / 1e3));
+        let settings = settings
+            .with("interval", time(LEAD_MS as f64 / 1e3))
+            .with("time-limit", time(limit_ms as f64 / 1e3));
         (is_open && self.space.plan(&settings).is_ok() && !self.is_over())
             .then(|| self.make(&settings, Purpose::Reference))
             .transpose()
