@@ -172,8 +172,8 @@ impl Search<'_> {
                 (true, Test::Fork) => of_run.mul_f64(URGENT_SHARE).max(URGENT_MIN) / 3,
                 (false, _) => of_run.mul_f64(NIGHT_SHARE),
             };
-            // The tests that explain a failure must not use up the share.
-            let share = share * if state.tested.found.is_empty() { 1 } else { 2 };
+            // The tests that explain a failure must not use up the share of the quick ones.
+            let share = share * if state.tested.found.is_empty() || test == Test::Fork { 1 } else { 2 };
             let is_over = Instant::now() > deadline
                 || process::is_drawn() && pace::cpu_time() - before > share
                 || ends_at_failure && !state.tested.found.is_empty()

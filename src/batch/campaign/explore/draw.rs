@@ -116,7 +116,7 @@ pub(super) fn length_s(aim: Aim, measured: &Measured, spent: Duration) -> f64 {
     let growth = (1.0 + spent.div_duration_f64(GROWTH_TIME)).min(GROWTH_MAX);
     match aim {
         Aim::Storm => (STORM_S * growth).max(3.0 * measured.overhead_s).max(12.0 * measured.pace_s()),
-        Aim::Images => (0.4 * STORM_S).max(2.0 * measured.overhead_s).max(8.0 * measured.pace_s()),
+        Aim::Images => (0.6 * STORM_S).max(2.0 * measured.overhead_s).max(8.0 * measured.pace_s()),
         Aim::Calm => (0.25 * STORM_S).max(measured.overhead_s),
     }
 }
