@@ -136,7 +136,7 @@ fn notes_on_overload(runs: &[Triaged<'_>]) -> Vec<String> {
     let notes = [
         (
             refuted.count(),
-            "missed a time limit on an overloaded machine. A second try without other runs counts instead, although it can miss a rare outage.",
+            "missed a time limit on an overloaded machine. A second try counts instead, although it can miss a rare outage.",
         ),
         (
             led.count(),

@@ -141,7 +141,7 @@ fn doubts(entries: &[Triaged<'_>]) -> Vec<Untested> {
     let untested = |(signature, (doubt, run, runs)): (String, (&Violation, &Triaged<'_>, u64))| Untested {
         name: signature.clone(),
         sentence: format!(
-            "`{signature}` in {} may be a bug or an overload, and no run on a quiet machine has decided that. {}",
+            "`{signature}` in {} may be a bug or an overload, and no second try has decided that. {}",
             counted(runs, "run"),
             brief(&doubt.sentence())
         ),
