@@ -168,7 +168,7 @@ impl Explorer<'_> {
                 Ok(features)
                     if features.iter().any(|one| measured.refused.contains_key(&one.to_string())) => {}
                 Ok(features) => {
-                    candidates.push(((settings, aim, given_s.unwrap_or(length_s)), tally.worth(&features)))
+                    candidates.push(((settings, aim, given_s.unwrap_or(length_s)), tally.worth(&features)));
                 }
                 Err(error) => refusal = error.to_string(),
             }

@@ -214,6 +214,10 @@ impl Explorer<'_> {
 
     /// If nobody reports the leader, each node has its turn.
     fn measure_failover(&self) -> Result<Option<String>, Error> {
+        // If one failure ends the night, it should be one without faults, and the last run of the store.
+        if self.night.runner.failures_max == Some(1) && !*self.works.wait() {
+            return Ok(None);
+        }
         let rounds =
             if self.space.knows_leader() && self.state().measured.election_s < 1.0 { FAILOVERS } else { 1 };
         let targets = match self.space.knows_leader() {
