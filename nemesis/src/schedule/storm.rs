@@ -103,10 +103,12 @@ impl Storm {
     /// `tour` has the situations of `list`. `nodes` are those of all kinds.
     ///
     /// # Errors
-    /// A line for the user, if a fault needs a larger cluster.
+    /// A line for the user, if a fault needs a larger cluster, or a situation is not possible.
     pub fn new(tour: Tour, list: &[FaultSpec], nodes: usize) -> Result<Storm, String> {
         let mut kinds = Vec::from_iter(list.iter().copied().filter(|spec| !spec.steers()));
         kinds.iter().try_for_each(|spec| spec.check(nodes)).map_err(|error| error.to_string())?;
+        // Without this, a list of situations alone would give a storm without faults.
+        tour.situations.iter().try_for_each(|&(one, entry)| tour.attempts(one, entry).map(drop))?;
         kinds.sort();
         kinds.dedup();
         Ok(Storm { tour, kinds, nodes })
@@ -366,6 +368,13 @@ mod tests {
                 assert_eq!(all.iter().any(|one| one.contains(text)), is_there, "seed {seed}: {text}");
             }
         }
+    }
+
+    #[test]
+    fn a_situation_without_its_faults_is_refused() {
+        let list = parse("situation:restart").expect("a list");
+        let tour = Tour::within_storm(&list, Vec::new(), 3, Duration::from_secs(1), 1).expect("a tour");
+        assert!(Storm::new(tour, &list, 3).is_err_and(|error| error.contains("is not possible")));
     }
 
     #[test]
