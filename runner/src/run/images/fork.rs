@@ -22,10 +22,7 @@ use crate::run::describe::{Origin, describe};
 use crate::run::execution::Imaging;
 use crate::run::plan::{Item, Owed};
 use crate::run::verdict::{self, Evidence, RECOVERY};
-use crate::run::{RunPlan, process, record, sensitive, write, write_plan};
-
-/// In a night, the tests of images give way to the other runs, because a starved run wastes much more time than a starved test.
-const NICENESS: i32 = 5;
+use crate::run::{RunPlan, record, sensitive, write, write_plan};
 
 /// What all tests of the images of one run have in common.
 #[derive(Clone, Copy)]
@@ -61,10 +58,6 @@ impl Site<'_> {
     ) -> Result<T, Error> {
         let arguments = &self.plan.arguments;
         let work = || {
-            if process::is_drawn() {
-                // SAFETY: it takes no pointer, and changes only this thread and those that it starts.
-                unsafe { nix::libc::nice(NICENESS) };
-            }
             let mut hosts = Hosts::open(NetworkChoice::Netns, arguments.nodes)?;
             if arguments.system.is_description() {
                 // The first run has said so if this is not possible.

@@ -1,6 +1,6 @@
 //! What a night does next: its first runs and earlier failures, then new runs, and between them the trials that explain a failure.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use rafture_nemesis::fault::steering::{Proof, Situation};
 use rafture_nemesis::fault::{FaultSpec, Strength};
@@ -52,8 +52,10 @@ pub(super) struct Agenda {
     pub(super) needs_canary: bool,
     /// How many runs were drawn.
     drawn: usize,
-    /// The turns whose runs had a setting that the program lacks.
-    pub(super) lost_turns: Vec<usize>,
+    /// The turns that come again, because their runs have missed their aim.
+    lost_turns: Vec<usize>,
+    /// The turns that have come again for their crash images.
+    second_turns: BTreeSet<usize>,
     /// How many storms have got each situation, by its name and by whether they had a single node.
     dealt: BTreeMap<(&'static str, bool), usize>,
     /// Why the runs can have no crash images, if one has found that.
@@ -74,6 +76,14 @@ pub(super) enum Task {
 }
 
 impl Agenda {
+    /// A turn comes again if the program has refused a setting. It comes once more if the run has left no crash images to test, as
+    /// after a crash of its own. Otherwise a frequent crash would hide what the images show.
+    pub(super) fn end_turn(&mut self, turn: usize, is_refused: bool, lacks_images: bool) {
+        if is_refused || lacks_images && self.second_turns.insert(turn) {
+            self.lost_turns.push(turn);
+        }
+    }
+
     /// Takes back the situations that a storm has not come to.
     pub(super) fn take_back(&mut self, storm: &Settings, tried: &BTreeMap<String, Visits>) {
         for one in storm
@@ -262,5 +272,21 @@ impl Explorer<'_> {
         let mut random = ChaCha8Rng::seed_from_u64(self.night.folder.seed(self.night.campaign));
         random.set_stream(self.shard.index(self.state().started) as u64);
         random
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_turn_comes_again_after_each_refusal_and_once_for_its_images() {
+        let mut agenda = Agenda::default();
+        for _ in 0..3 {
+            agenda.end_turn(0, false, true);
+            agenda.end_turn(1, true, false);
+            agenda.end_turn(2, false, false);
+        }
+        assert_eq!(agenda.lost_turns, [0, 1, 1, 1]);
     }
 }

@@ -29,20 +29,20 @@ pub(super) enum Aim {
 
 /// The runs of one round, with their sizes. `None` takes the further sizes in turn. A single node is cheap, and has no peer that could
 /// repair its mistake.
-const TURNS: [(Option<usize>, Aim); 9] = [
-    (Some(3), Aim::Images),
-    (Some(3), Aim::Storm),
-    (Some(1), Aim::Images),
-    (Some(3), Aim::Storm),
-    (None, Aim::Storm),
-    (Some(1), Aim::Calm),
-    (Some(3), Aim::Storm),
-    (Some(1), Aim::Storm),
-    (Some(3), Aim::Storm),
+///
+/// Bugs lie between two kinds of requests. So a run has the workload with the most kinds in each second round: in the first one if the
+/// last column says so. In the other rounds, it takes all workloads in turn.
+const TURNS: [(Option<usize>, Aim, bool); 9] = [
+    (Some(3), Aim::Images, false),
+    (Some(3), Aim::Storm, false),
+    (Some(1), Aim::Images, true),
+    (Some(3), Aim::Storm, true),
+    (None, Aim::Storm, false),
+    (Some(1), Aim::Calm, true),
+    (Some(3), Aim::Storm, false),
+    (Some(1), Aim::Storm, false),
+    (Some(3), Aim::Storm, true),
 ];
-/// Which runs have the workload with the most kinds of requests, because bugs lie between two kinds. The others take all workloads in turn.
-/// This round is shorter than that of the sizes, so each size gets both.
-const RICHEST: [bool; 5] = [true, false, true, false, false];
 
 /// Each value has its weight.
 type Table<T> = &'static [(T, u32)];
@@ -123,7 +123,7 @@ pub(super) fn length_s(aim: Aim, measured: &Measured, spent: Duration) -> f64 {
 
 /// The run number `turn`, without its length, situations and images. It may be impossible or unfair: [`Space::plan`] decides.
 pub(super) fn run(space: &Space, measured: &Measured, seed: u64, turn: usize) -> Settings {
-    let (round, (size, aim)) = (turn / TURNS.len(), TURNS[turn % TURNS.len()]);
+    let (round, (size, aim, _)) = (turn / TURNS.len(), TURNS[turn % TURNS.len()]);
     let further = Vec::from_iter(space.sizes.iter().copied().filter(|size| ![1, 3, 5].contains(size)));
     let size = match (size, aim) {
         (_, Aim::Calm) if round % 3 == 2 => 3,
@@ -131,13 +131,10 @@ pub(super) fn run(space: &Space, measured: &Measured, seed: u64, turn: usize) ->
         _ => size.unwrap_or(5),
     };
     let nodes = *space.sizes.iter().min_by_key(|other| other.abs_diff(size)).expect("there is a size");
-    let richest = space
-        .workloads
-        .iter()
-        .rev()
-        .max_by_key(|(_, variety)| *variety)
-        .filter(|_| RICHEST[turn % RICHEST.len()]);
-    let others = (0..turn).filter(|before| !RICHEST[before % RICHEST.len()]).count();
+    let is_richest = |turn: usize| TURNS[turn % TURNS.len()].2 == (turn / TURNS.len()).is_multiple_of(2);
+    let richest =
+        space.workloads.iter().rev().max_by_key(|(_, variety)| *variety).filter(|_| is_richest(turn));
+    let others = (0..turn).filter(|before| !is_richest(*before)).count();
     let (workload, _) = richest.unwrap_or(&space.workloads[others % space.workloads.len()]);
     let settings = space.plain().with_seed(seed).with_nodes(nodes).with("workload", workload);
     let mut draw = Draw { space, measured, random: ChaCha8Rng::seed_from_u64(seed), aim, nodes, settings };

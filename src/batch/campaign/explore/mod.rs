@@ -389,9 +389,12 @@ impl Explorer<'_> {
             let fewest = &mut self.state().fewest_clusters;
             *fewest = Some(fewest.map_or(fewer, |fewest| fewest.min(fewer)));
         }
-        match self.find_refused(&made, &settings)? {
+        let refused = self.find_refused(&made, &settings)?;
+        let images = made.results.as_ref().and_then(|all| all.figure(|figures| figures.images.as_ref()));
+        let lacks_images = images.is_some_and(|images| images.taken == 0 && images.obstacle.is_none());
+        turn.into_iter().for_each(|turn| self.state().agenda.end_turn(turn, refused.is_some(), lacks_images));
+        match refused {
             Some(line) => {
-                self.state().agenda.lost_turns.extend(turn);
                 self.state().agenda.take_back(&settings, &BTreeMap::new());
                 self.end_trial(made).map(|()| Some(line))
             }

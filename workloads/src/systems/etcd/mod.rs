@@ -120,12 +120,14 @@ impl System for Etcd {
             // With the default cost, each login of `revisions` takes a tenth of a second of CPU time.
             ("ETCD_BCRYPT_COST", "4"),
         ];
-        let environment = environment.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let verify = has(&self.options, "verify", "on").then_some(("ETCD_VERIFY", "all"));
+        let environment =
+            environment.into_iter().chain(verify).map(|(name, value)| (name.to_owned(), value.to_owned()));
         let setup = options::script(&self.options);
         Launch {
             program: program(self.package.as_ref()),
             arguments,
-            environment: environment.into(),
+            environment: environment.collect(),
             setup,
             ..Launch::default()
         }

@@ -14,6 +14,11 @@ const MODES: &[Row] = &[
         "whether a node makes a snapshot after 100,000 entries (10,000 since version 3.6) or after 50",
     ),
     (
+        "verify",
+        &["off", "on"],
+        "whether a node checks its own assertions (`ETCD_VERIFY=all`); since version 3.5",
+    ),
+    (
         "watches",
         &["past", "future"],
         "whether a client that watches also has a watch from a revision far in the future, as etcd's gRPC proxy has",
