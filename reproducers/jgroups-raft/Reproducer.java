@@ -14,13 +14,17 @@ import org.jgroups.protocols.UNICAST3;
 import org.jgroups.protocols.pbcast.GMS;
 import org.jgroups.protocols.pbcast.NAKACK2;
 import org.jgroups.protocols.raft.ELECTION;
+import org.jgroups.protocols.raft.FileBasedLog;
+import org.jgroups.protocols.raft.LogEntries;
+import org.jgroups.protocols.raft.LogEntry;
 import org.jgroups.protocols.raft.RAFT;
 import org.jgroups.raft.blocks.ReplicatedStateMachine;
+import org.jgroups.util.UUID;
 
 /**
- * Shows three bugs of jgroups-raft without rafture. All nodes run in this process, and use no socket.
+ * Shows four bugs of jgroups-raft without rafture. All nodes run in this process, and use no socket.
  *
- * <pre>java -cp 'lib/*' Reproducer.java read-commits-alone|early-snapshot-stops-writes|snapshot-is-not-synced [--control]</pre>
+ * <pre>java -cp 'lib/*' Reproducer.java read-commits-alone|early-snapshot-stops-writes|term-goes-back|snapshot-is-not-synced [--control]</pre>
  *
  * The last one needs root, because it mounts ext4 on a loop device. A control differs in one step, and passes.
  */
@@ -38,6 +42,7 @@ public class Reproducer {
             harm = switch (arguments[0]) {
                 case "read-commits-alone" -> readCommitsAlone();
                 case "early-snapshot-stops-writes" -> earlySnapshotStopsWrites();
+                case "term-goes-back" -> termGoesBack();
                 case "snapshot-is-not-synced" -> snapshotIsNotSynced();
                 default -> throw new IllegalArgumentException(arguments[0]);
             };
@@ -76,6 +81,17 @@ public class Reproducer {
             if (succeeds(() -> leader.map.put("key", "small"))) return null;
         }
         return "BUG: the cluster takes no further write";
+    }
+
+    /** The log gets the calls of a follower that votes in term 3, and then catches up. In the control, the entry is of term 3. */
+    private static String termGoesBack() throws Exception {
+        try (FileBasedLog log = new FileBasedLog()) {
+            log.init(folder.resolve("logs/a.log").toString(), null);
+            log.currentTerm(3).votedFor(UUID.randomUUID());
+            log.append(1, LogEntries.create(new LogEntry(isControl ? 3 : 2, new byte[1])));
+        }
+        long term = leader(start("logs", "a")).raft.currentTerm();
+        return term > 3 ? null : "BUG: the node leads in term " + term + ", although it has voted for another node in term 3";
     }
 
     /** A copy of the device's image has what a disk would have after a power loss. The control syncs the file system before the copy. */
