@@ -240,7 +240,7 @@ fn a_wrong_argument_is_one_line() {
         ("--option read=fast", "`rafture` has no option `read` (hint: it has none)"),
         (
             "--system etcd --option speed=high",
-            "`etcd` has no option `speed` (hint: it has `read`, `fsync`, `snapshots`, `watches`, `snapshot-catchup-entries`, \
+            "`etcd` has no option `speed` (hint: it has `read`, `fsync`, `snapshots`, `verify`, `watches`, `snapshot-catchup-entries`, \
              `compaction-batch-limit`, `compaction-sleep-interval`, `backend-batch-interval`, `backend-batch-limit`, \
              `watch-progress-notify-interval`)",
         ),
