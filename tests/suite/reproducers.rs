@@ -129,7 +129,8 @@ fn of_jgroups_raft() {
     let description: toml::Table =
         include_str!("../../examples/jgroups-raft/store.toml").parse().expect("TOML");
     let recipe = description["package"].clone().try_into().expect("a recipe");
-    let bugs = ["read-commits-alone", "early-snapshot-stops-writes", "term-goes-back", "snapshot-is-not-synced"];
+    let bugs =
+        ["read-commits-alone", "early-snapshot-stops-writes", "term-goes-back", "snapshot-is-not-synced"];
     assert_java_reproduces(&Package::new(recipe, "1.1.4.Final").expect("a package"), "jgroups-raft", &bugs);
 }
 
