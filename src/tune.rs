@@ -45,7 +45,7 @@ pub(crate) fn tune(arguments: &TuneArguments) -> Result<Verdict, Error> {
     if arguments.json {
         println!("{}", serde_json::json!(tuning));
     } else {
-        print!("report: {}\n{text}", folder.join("report.html").display());
+        println!("{text}report: {}", folder.join("report.html").display());
     }
-    tuning.unmet.map_or(Ok(Verdict::Valid), |unmet| Err(Error::Argument(unmet)))
+    Ok(if tuning.unmet.is_some() { Verdict::Invalid } else { Verdict::Valid })
 }

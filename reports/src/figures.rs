@@ -18,7 +18,7 @@ pub(crate) fn all(results: &Results, times: &RecoveryTimes) -> impl Iterator<Ite
 
 /// Whether the column with this heading has words, which stand at its left edge.
 pub(crate) fn has_words(heading: &str) -> bool {
-    heading == "seen"
+    ["seen", "note"].contains(&heading)
 }
 
 /// How operations ended, and the latency of those that succeeded. The first row is the heading.

@@ -10,8 +10,6 @@ use crate::results::{Results, StoredCheck};
 
 const DAY_H: f64 = 24.0;
 const YEAR_H: f64 = 8_766.0;
-/// Rarer events are not told apart.
-const YEARS_MAX: f64 = 1_000.0;
 
 /// One sentence that says why the run has its verdict.
 pub(crate) fn verdict_sentence(results: &Results) -> String {
@@ -184,24 +182,18 @@ pub(crate) fn rate(per_second: Option<f64>) -> String {
     per_second.map_or_else(|| "–".to_owned(), |rate| grouped(rate.round() as u64))
 }
 
-/// How often something happens: `12 per hour`, `3 per day`, `once in 26 days`.
+/// How often something happens: `12 per hour`, `3 per day`, `once in 26 days`. A rate below once a year rests on assumptions alone.
 pub fn frequency(per_hour: f64) -> String {
     let every = |count: f64, unit: &str| match rounded(count).as_str() {
         "1" => format!("once per {unit}"),
         count => format!("{count} per {unit}"),
     };
-    let once_in = |count: f64, unit: &str| match rounded(count).as_str() {
-        "1" => format!("once per {unit}"),
-        count => format!("once in {count} {unit}s"),
-    };
-    let years = 1.0 / (per_hour * YEAR_H);
     match per_hour {
-        none if none <= 0.0 => "never".to_owned(),
         often if often >= 1.0 => every(often, "hour"),
-        some if some * DAY_H >= 1.0 => every(some * DAY_H, "day"),
-        _ if years < 1.0 => once_in(1.0 / (per_hour * DAY_H), "day"),
-        _ if years < YEARS_MAX => once_in(years, "year"),
-        _ => "once in over 1,000 years".to_owned(),
+        some if some * DAY_H >= 0.96 => every(some * DAY_H, "day"),
+        rare if rare * YEAR_H >= 1.04 => format!("once in {} days", rounded(1.0 / (rare * DAY_H))),
+        rare if rare * YEAR_H >= 0.96 => "once a year".to_owned(),
+        _ => "less than once a year".to_owned(),
     }
 }
 
@@ -300,17 +292,17 @@ mod tests {
 
     #[test]
     fn frequencies_have_the_unit_that_a_person_would_use() {
-        let rates = [0.0, 1234.0, 12.0, 1.0, 0.5, 1.0 / 24.0, 1.0 / 631.2, 1.0 / 87_660.0, 1e-15];
+        let rates = [0.0, 1234.0, 12.0, 1.0, 0.5, 1.0 / 24.0, 1.0 / 631.2, 1.0 / 8_760.0, 1.0 / 87_660.0];
         let expected = [
-            "never",
+            "less than once a year",
             "1,200 per hour",
             "12 per hour",
             "once per hour",
             "12 per day",
             "once per day",
             "once in 26 days",
-            "once in 10 years",
-            "once in over 1,000 years",
+            "once a year",
+            "less than once a year",
         ];
         assert_eq!(rates.map(frequency), expected);
         assert_eq!([1.04, 2.5].map(frequency), ["once per hour", "2.5 per hour"]);

@@ -10,7 +10,7 @@
 //! | [`adaptor`] | the node in the simulator for any library |
 //! | [`node`], [`disk`], [`clock`] | one node, its files and its clocks |
 //! | [`messages`] | what a node receives |
-//! | [`elections`] | a smaller world for hundreds of thousands of elections, for `rafture tune`. `hashicorp` in it has the election of Consul and Nomad |
+//! | [`elections`] | a smaller world for hundreds of thousands of elections, for `rafture tune`. `libraries` in it has the elections of etcd, Consul and Nomad |
 
 pub mod adaptor;
 pub mod clock;

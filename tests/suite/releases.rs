@@ -39,7 +39,7 @@ const RELEASES: [&str; 5] = [FIRST, SECOND, THIRD, FOURTH, FIFTH];
 
 /// The keys that no user page shows, and that have an upgrade step in the changelog.
 const REMOVED_KEYS: &str = "quiet patience harmed moment entries.cause without_end burden \
-    longest_silence_ms terms_mean mean p5 p25 p75 p90 p50_interval figure16 studies earlier_signatures corrected earlier";
+    longest_silence_ms terms_mean mean p5 p25 p75 p90 figure16 studies earlier_signatures corrected earlier";
 
 /// A copy of what one release has written.
 fn stored_by(release: &str) -> Folder {

@@ -12,8 +12,9 @@ use rafture_reports::tune::{FailureKind, Target, Timing};
 use rafture_workloads::systems::timing::TimingConfig;
 use rafture_workloads::systems::{self, Options, System, package};
 
+use super::candidates;
 use super::group::Tuned;
-use super::limits::{Floor, TIMEOUT_MS_MAX};
+use super::limits::Floor;
 use super::lines;
 use super::network::Network;
 use super::simulated::Stalls;
@@ -24,25 +25,19 @@ use crate::error::{Error, require};
 const RTT: Duration = Duration::from_millis(1);
 const NODES: usize = 5;
 /// Real trials for each setting and kind of failure.
-const TRIALS: u64 = 50;
-/// The same in simulation.
-const SIMULATED_TRIALS: u64 = 25_000;
-/// Fewer are enough where the measurements are the larger error, and fewer are affordable for a described system or an adaptor.
-const MEASURED_TRIALS: u64 = 4000;
+const TRIALS: u64 = 25;
+/// The first simulated trials. A setting near the target gets more.
+const SIMULATED_TRIALS: u64 = 2000;
+/// Fewer are affordable for a described system or an adaptor.
 const DESCRIBED_TRIALS: u64 = 8;
 const ADAPTOR_TRIALS: u64 = 150;
 /// Stalls of each process per hour.
 const STALLS: f64 = 60.0;
-/// The longest default range begins at this many times the longest measured duration, but at no more than `MEASURED_MS_MAX`.
-const MEASURED_FACTOR: f64 = 1.5;
-const MEASURED_MS_MAX: f64 = 40_000.0;
-/// Each default range begins at this many times the one before.
-const RANGE_STEP: f64 = 1.5;
 
 /// Measure election timeouts and recommend one
 ///
 /// Leaders fail again and again, in real clusters and in simulation. For each candidate setting this shows how long outages last (shorter timeouts
-/// are better) and how often healthy leaders are replaced (longer timeouts are better). The results are in the folder that is printed at the end.
+/// are better) and how often healthy leaders are replaced (longer timeouts are better). The exit code is 1 if no setting meets the target.
 #[derive(Debug, Args)]
 pub struct TuneArguments {
     /// System to measure, or a description with `[timing]` [default: that of the metrics, or rafture]
@@ -66,9 +61,9 @@ pub struct TuneArguments {
     /// Mean random delay of one way, with an exponential distribution [default: 0ms]
     #[arg(long)]
     pub(super) jitter: Option<Span>,
-    /// Share of lost packets: `1%` or 0.01
-    #[arg(long, default_value = "0", value_parser = share)]
-    pub(super) loss: f64,
+    /// Share of lost packets: `1%` or 0.01 [default: 0]
+    #[arg(long, value_parser = share)]
+    pub(super) loss: Option<f64>,
     /// Duration of a disk sync [default: measured on the disk of --store]
     #[arg(long)]
     pub(super) sync: Option<Span>,
@@ -81,7 +76,7 @@ pub struct TuneArguments {
     /// Measure round trips from this machine to these servers, one for each node
     #[arg(long, value_delimiter = ',', value_name = "HOST:PORT", conflicts_with = "rtt")]
     pub(super) hosts: Vec<String>,
-    /// Ranges of election timeouts to try, besides the system's default. Each gets real trials [default: up to 12 safe ranges; only the best gets real trials]
+    /// Ranges of election timeouts to try, besides the system's default. Each gets real trials [default: ranges around the best one, which alone gets real trials]
     #[arg(long, value_delimiter = ',', value_name = "LOW..HIGH")]
     pub(super) candidates: Vec<Range>,
     /// Time between heartbeats [default: a fifth of the shortest timeout; a tenth for the default ranges of etcd]
@@ -90,10 +85,10 @@ pub struct TuneArguments {
     /// How leaders fail
     #[arg(long, value_delimiter = ',', default_value = "kill,pause,partition,slow", value_parser = failure())]
     pub(super) failures: Vec<FailureKind>,
-    /// Leader failures of each kind, for each candidate [default: 50 real ones, or 25000 with --sim; fewer for descriptions, measurements and adaptors]
+    /// Leader failures of each kind, for each candidate [default: 25 real ones, or 8 for a description; in simulation, until the result is clear]
     #[arg(long)]
     pub(super) trials: Option<u64>,
-    /// Simulated failures for each candidate, of all kinds together [default: 100000]
+    /// Simulated failures for each candidate, of all kinds together [default: until the result is clear]
     #[arg(long, value_name = "COUNT")]
     pub(super) simulated_trials: Option<u64>,
     /// How long to observe real clusters without failures, under each kind of disturbance
@@ -162,17 +157,16 @@ pub struct Plan {
     pub(super) floor: Floor,
     /// Whether simulated nodes use PreVote.
     pub(super) pre_vote: bool,
-    /// So many of the first `timings` are from `--candidates`.
-    pub(super) named: usize,
     pub(super) measurements: Option<Measurements>,
-    /// The index in `timings` of the setting with which the measurements were made.
-    pub(super) current: Option<usize>,
+    /// The setting with which the cluster runs.
+    pub(super) current: Option<Timing>,
     /// The numbers of the nodes at a remote site, from 0.
     pub(super) remote: Vec<usize>,
     pub(super) network: Network,
-    pub(super) timings: Vec<Timing>,
-    /// The index of the system's default in `timings`.
-    pub(super) default: Option<usize>,
+    /// Those of `--candidates` if `is_named`, or else the ladder.
+    pub(super) candidates: Vec<Timing>,
+    pub(super) is_named: bool,
+    pub(super) default: Option<Timing>,
     pub(super) failures: Vec<FailureKind>,
     pub(super) target: Target,
     pub(super) stalls: Stalls,
@@ -278,29 +272,20 @@ impl TuneArguments {
         let highest_ms = limits.map_or(f64::INFINITY, |limits| milliseconds(limits.shortest.1));
         let floor =
             Floor::new(vendor, network.round_trip_ms_max(), measurements.as_ref(), target, highest_ms);
-        let mut timings = self.timings(&network, measurements.as_ref(), &*system, floor)?;
-        let named = self.candidates.len().min(timings.len());
-        let mut place = |timing: Timing| {
-            timings.iter().position(|other| *other == timing).unwrap_or_else(|| {
-                timings.push(timing);
-                timings.len() - 1
-            })
+        let timing = |range: &Range| candidates::timing(&*system, self.heartbeat, *range);
+        let mut candidates = match &self.candidates[..] {
+            [] => candidates::ladder(&*system, self.heartbeat, floor)?,
+            ranges => ranges.iter().map(timing).collect::<Result<_, _>>()?,
         };
+        candidates.dedup();
         let default = system.profile().default_timing.filter(|_| self.adaptor.is_none());
-        let default = stand_in
-            .and(vendor)
-            .map(|vendor| vendor.default)
-            .or(default.as_ref().map(reported_timing))
-            .map(&mut place);
-        let current = self.measured.current.map(|range| self.timing(range, &*system)).transpose()?.map(place);
+        let default =
+            stand_in.and(vendor).map(|vendor| vendor.default).or(default.as_ref().map(reported_timing));
+        let current = self.measured.current.as_ref().map(timing).transpose()?;
         let failures: Vec<FailureKind> =
             FailureKind::ALL.into_iter().filter(|failure| self.failures.contains(failure)).collect();
         let each = self.simulated_trials.map(|all| all.div_ceil(failures.len() as u64));
-        let usual = match (&self.adaptor, &measurements) {
-            (Some(_), _) => ADAPTOR_TRIALS,
-            (None, Some(_)) => MEASURED_TRIALS,
-            (None, None) => SIMULATED_TRIALS,
-        };
+        let usual = if self.adaptor.is_some() { ADAPTOR_TRIALS } else { SIMULATED_TRIALS };
         let steady_trials = self.trials.filter(|_| is_simulated_only).unwrap_or(usual);
         let usual_trials = if system.profile().timing_limits.is_some() { DESCRIBED_TRIALS } else { TRIALS };
         let plan = Plan {
@@ -308,13 +293,13 @@ impl TuneArguments {
             group,
             vendor,
             floor,
-            named,
+            is_named: !self.candidates.is_empty(),
             pre_vote: self.pre_vote.or(usual_pre_vote).unwrap_or(true),
             system_name: name.to_owned(),
             current: current.or(default),
             remote: self.remote(network.nodes())?,
             measurements,
-            timings,
+            candidates,
             default,
             network,
             failures,
@@ -326,17 +311,12 @@ impl TuneArguments {
             options,
             system,
         };
-        for timing in &plan.timings {
+        for timing in plan.candidates.iter().chain(&plan.current) {
             let impossible =
                 |why| Error::Argument(format!("{why} (hint: other --candidates, or another --heartbeat)"));
             plan.timing_config(timing).map_err(impossible)?;
         }
         Ok(plan)
-    }
-
-    /// Whether the advice may go below the vendor's guidance.
-    pub(super) fn asks_for_less(&self) -> bool {
-        !self.candidates.is_empty() || self.target_outage.is_some()
     }
 
     pub(super) fn names_system(&self) -> bool {
@@ -358,7 +338,7 @@ impl TuneArguments {
     }
 
     fn network(&self, measurements: Option<&Measurements>, asked: Option<usize>) -> Result<Network, Error> {
-        let jitter = self.jitter.map(|jitter| jitter.0);
+        let (jitter, loss) = (self.jitter.map(|jitter| jitter.0), self.loss.unwrap_or(0.0));
         let measured =
             measurements.and_then(|all| Some((all.models[0].round_trips.as_ref()?, all.loss.unwrap_or(0.0))));
         let is_given = self.gives_network() || self.jitter.is_some();
@@ -367,17 +347,17 @@ impl TuneArguments {
             "the files have round trips (hint: omit --rtt, --jitter, --matrix and --hosts)",
         )?;
         let nodes = asked.unwrap_or(NODES);
-        let network = if let Some((round_trips, loss)) = &measured {
-            Network::like(nodes, round_trips, self.loss.max(loss.min(0.9)))
+        let network = if let Some((round_trips, lost)) = &measured {
+            Network::like(nodes, round_trips, loss.max(lost.min(0.9)))
         } else if let Some(matrix) = &self.matrix {
-            Network::matrix(matrix, jitter.unwrap_or_default(), self.loss)?
+            Network::matrix(matrix, jitter.unwrap_or_default(), loss)?
         } else if self.hosts.is_empty() {
-            Network::uniform(nodes, self.rtt.map_or(RTT, |rtt| rtt.0), jitter.unwrap_or_default(), self.loss)
+            Network::uniform(nodes, self.rtt.map_or(RTT, |rtt| rtt.0), jitter.unwrap_or_default(), loss)
         } else {
             let count = self.hosts.len();
             let too_few = format!("--hosts has {count} servers (hint: one for each node, at least 3)");
             require(count >= 3, &too_few)?;
-            Network::measured(&self.hosts, jitter, self.loss)?
+            Network::measured(&self.hosts, jitter, loss)?
         };
         let count = network.nodes();
         require(
@@ -390,99 +370,6 @@ impl TuneArguments {
         )?;
         Ok(network)
     }
-
-    fn timings(
-        &self,
-        network: &Network,
-        measurements: Option<&Measurements>,
-        system: &dyn System,
-        floor: Floor,
-    ) -> Result<Vec<Timing>, Error> {
-        let limits = system.profile().timing_limits.map(|limits| limits.shortest);
-        require(
-            limits.is_none() || self.heartbeat.is_none(),
-            "the heartbeat of this system follows from its timeout (hint: omit --heartbeat)",
-        )?;
-        let longest_ms =
-            (MEASURED_FACTOR * measurements.map_or(0.0, Measurements::longest_ms)).min(MEASURED_MS_MAX);
-        let lowest_ms = limits.map_or(0.0, |(lowest, _)| milliseconds(lowest));
-        let first_ms =
-            (5.0 * network.round_trip_ms_max()).max(longest_ms / RANGE_STEP.powi(11)).max(lowest_ms);
-        // A target for outages may need less than the floor. Without a vendor, the table shows shorter settings too.
-        let first_ms = match floor.vendor {
-            Some(_) if self.target_outage.is_none() => two_digits(first_ms.max(floor.ms()), f64::ceil),
-            _ => first_ms.max(floor.ms() / RANGE_STEP.powi(9)),
-        };
-        let highest =
-            floor.vendor.map_or(Duration::from_secs(300), |_| Duration::from_millis(TIMEOUT_MS_MAX as u64));
-        let (lowest, highest) = limits.unwrap_or((Duration::ZERO, highest));
-        let default = |range: Range| {
-            let low = range.low.clamp(lowest, highest);
-            // Within its guidance, a system keeps the proportions of its default.
-            let is_scaled = limits.is_none() && self.heartbeat.is_none() && milliseconds(low) >= floor.ms();
-            match floor.vendor.filter(|_| is_scaled) {
-                Some(vendor) => Ok(vendor.scaled(low.as_millis() as f64)),
-                None => self.timing(Range { low, high: 2 * low }, system),
-            }
-        };
-        let mut timings: Vec<Timing> = match &self.candidates[..] {
-            [] => default_ranges(first_ms).into_iter().map(default).collect::<Result<_, _>>()?,
-            ranges => ranges.iter().map(|range| self.timing(*range, system)).collect::<Result<_, _>>()?,
-        };
-        if limits.is_some() || self.candidates.is_empty() {
-            timings.dedup();
-        }
-        Ok(timings)
-    }
-
-    /// For a described system it is the nearest one that the system has.
-    fn timing(&self, range: Range, system: &dyn System) -> Result<Timing, Error> {
-        let with_heartbeat =
-            |heartbeat| systems::timing::Timing { election_timeout: (range.low, range.high), heartbeat };
-        if system.profile().timing_limits.is_some() {
-            let config = system
-                .timing_config(&with_heartbeat(range.low))
-                .map_err(|why| Error::Argument(format!("{why} (hint: other --candidates)")))?;
-            return Ok(reported_timing(&config.effective));
-        }
-        if range.low == range.high {
-            return Err(Error::Argument(format!(
-                "the range `{range}` is empty, so all nodes would time out together again and again (hint: {}..{})",
-                Span(range.low),
-                Span(2 * range.low)
-            )));
-        }
-        if range.low < Duration::from_millis(1) || range.high > Duration::from_secs(600) {
-            return Err(Error::Argument(format!(
-                "the range `{range}` is not between 1ms and 10m (hint: 150ms..300ms)"
-            )));
-        }
-        let heartbeat = self.heartbeat.map_or(range.low / 5, |heartbeat| heartbeat.0);
-        if heartbeat.is_zero() || heartbeat >= range.low {
-            return Err(Error::Argument(format!(
-                "a heartbeat of {} is not shorter than the election timeout of {range} (hint: --heartbeat {})",
-                Span(heartbeat),
-                Span(range.low / 5)
-            )));
-        }
-        Ok(reported_timing(&with_heartbeat(heartbeat)))
-    }
-}
-
-/// Twelve ranges [T, 2T], from `first_ms` on. The last one is nearly a hundred times as long as the first. For a local cluster it is about the
-/// default of etcd.
-fn default_ranges(first_ms: f64) -> Vec<Range> {
-    let low = |step: i32| {
-        let exact = first_ms.max(12.0) * RANGE_STEP.powi(step);
-        Duration::from_millis(two_digits(exact, f64::round) as u64)
-    };
-    (0..12).map(low).map(|low| Range { low, high: 2 * low }).collect()
-}
-
-/// Two digits are easier to remember.
-fn two_digits(exact: f64, round: fn(f64) -> f64) -> f64 {
-    let unit = 10_f64.powf(exact.log10().floor() - 1.0);
-    round(exact / unit) * unit
 }
 
 /// Accepts the names of all kinds of failures.
@@ -534,17 +421,5 @@ mod tests {
         }
         assert_eq!((share("1%"), share("0.01"), share("0")), (Ok(0.01), Ok(0.01), Ok(0.0)));
         assert!(share("95%").is_err() && share("-1%").is_err() && share("x").is_err());
-    }
-
-    #[test]
-    fn there_are_twelve_default_ranges_for_any_network() {
-        for round_trip_ms in [0.0, 1.0, 70.0, 400.0] {
-            let ranges = default_ranges(5.0 * round_trip_ms);
-            assert_eq!(ranges.len(), 12);
-            assert!(ranges.windows(2).all(|pair| pair[0].low < pair[1].low), "{ranges:?}");
-            assert!(ranges[0].low.as_secs_f64() * 1e3 >= 4.9 * round_trip_ms);
-        }
-        let first: Vec<String> = default_ranges(1.0).iter().take(4).map(ToString::to_string).collect();
-        assert_eq!(first, ["12ms..24ms", "18ms..36ms", "27ms..54ms", "41ms..82ms"]);
     }
 }

@@ -2,32 +2,38 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `arguments`, `group` | the flags, and the plan that they make |
-//! | `network`, `sync` | the network and the disks, from flags; `rafture-measured` reads an operator's metrics |
-//! | `work` | carries out a plan; start here |
+//! | `arguments`, `group`, `candidates` | the flags, and the plan that they make |
+//! | `network`, `matrix`, `sync` | the network and the disks, from flags; `rafture-measured` reads an operator's metrics |
+//! | `work`, `advice` | carry out a plan; start here |
+//! | `search`, `variations`, `remote_site` | which settings are simulated, how long, and under which other inputs |
 //! | `real`, `simulated`, `library` | trials with real processes, in simulation, and through an adaptor |
-//! | `results`, `advice`, `remote_site` | from the trials to a recommendation; `rafture_reports::tune` chooses the setting |
+//! | `results`, `choice` | from the trials to a recommendation |
 //! | `vendor`, `limits` | the guidance of each system, and which settings may be recommended |
-//! | `diagnosis`, `lines` | what the reports say first, and the lines to copy |
+//! | `diagnosis`, `lines` | whether anything must change, and the lines to copy |
 //! | `parallel`, `progress`, `timing`, `error` | the thread pool, the progress bar, conversions and errors |
 
 mod advice;
 mod arguments;
+mod candidates;
+mod choice;
 mod diagnosis;
 mod error;
 mod group;
 mod library;
 mod limits;
 mod lines;
+mod matrix;
 mod network;
 mod parallel;
 mod progress;
 mod real;
 mod remote_site;
 mod results;
+mod search;
 mod simulated;
 mod sync;
 mod timing;
+mod variations;
 mod vendor;
 mod work;
 

@@ -6,6 +6,7 @@ use rafture_reports::tune::{Configuration, Target, Timing, duration, timing_labe
 use rafture_workloads::systems;
 use rafture_workloads::systems::timing::{self, TimingConfig};
 
+use crate::limits::Floor;
 use crate::simulated::Simulator;
 use crate::timing::{reported_timing, system_timing};
 use crate::vendor::{SMALL_STEPS, TWO_ROUNDS, Vendor};
@@ -15,7 +16,7 @@ const COCKROACH: &str = "There is no line for CockroachDB. Its leases decide an 
 
 /// The configuration of a system that rafture cannot run with a timing.
 pub(crate) fn advised(name: &str, timing: &timing::Timing, reply: Duration) -> Result<TimingConfig, String> {
-    let found = timing::others_with_reply(timing, reply).into_iter().find(|(own, _)| *own == name);
+    let found = timing::others(timing, reply).into_iter().find(|(own, _)| *own == name);
     found.map_or_else(
         || Ok(TimingConfig { lines: Vec::new(), note: Some(COCKROACH.into()), effective: *timing }),
         |(_, config)| config,
@@ -83,16 +84,15 @@ impl Work<'_> {
         }
         let name = plan.stood_for().unwrap_or(plan.system.name());
         let mut all = vec![configuration(name, plan.timing_config(timing), rolling)];
-        // The timing of a described system is its own, and says nothing about others.
-        if !is_described {
-            for other in systems::all().iter().filter(|other| other.name() != name) {
-                all.push(self.other(other.name(), timing, |wanted| other.timing_config(wanted)));
-            }
-            for (other, _) in
-                timing::others(&system_timing(timing)).into_iter().filter(|(other, _)| *other != name)
-            {
-                all.push(self.other(other, timing, |wanted| advised(other, wanted, self.reply())));
-            }
+        // Who has a system needs no others.
+        if plan.system_name == "rafture" && plan.vendor.is_none() && !self.arguments.names_system() {
+            let runnable = systems::all().into_iter().filter(|other| other.name() != name);
+            let runnable =
+                runnable.map(|other| self.other(other.name(), timing, |wanted| other.timing_config(wanted)));
+            let others = timing::others(&system_timing(timing), Duration::ZERO).into_iter();
+            let others = others
+                .map(|(other, _)| self.other(other, timing, |wanted| advised(other, wanted, self.reply())));
+            all.extend(runnable.chain(others).filter(|other| !other.lines.is_empty()));
         }
         all
     }
@@ -106,17 +106,16 @@ impl Work<'_> {
         let Some(vendor) = Vendor::of(name) else {
             return configuration(name, tell(&system_timing(timing)), |_| TWO_ROUNDS.into());
         };
-        let floor_ms = vendor.floor_ms(self.plan.network.round_trip_ms_max());
+        let round_trip_ms = self.plan.network.round_trip_ms_max();
+        let floor_ms = Floor::new(Some(vendor), round_trip_ms, None, self.plan.target, f64::INFINITY).ms();
         let guided = vendor.scaled(floor_ms.max(timing.election_timeout_ms[0]));
         let misses_target =
             matches!(self.plan.target, Target::OutageMs(ms) if guided.election_timeout_ms[1] > ms);
-        let is_named = self.plan.timings[..self.plan.named].contains(timing);
+        let is_named = self.plan.is_named && self.plan.candidates.contains(timing);
         let wanted = if is_named || misses_target { *timing } else { guided };
         configuration(name, tell(&system_timing(&wanted)), |effective| {
             let outage = |timing: &Timing| {
-                duration(
-                    Simulator::new(self, timing, 0, self.arguments.seed).median_outage_ms(vendor.election),
-                )
+                duration(Simulator::new(self, timing, self.arguments.seed, None).median_outage_ms(vendor))
             };
             let default = match &vendor.default {
                 default if default == effective => "This is its default.".into(),

@@ -11,7 +11,6 @@ use rafture_measured::text;
 use rafture_nemesis::hosts::{Condition, Link};
 use rafture_reports::tune::NetworkFacts;
 use rafture_simulated_node::elections::{Delay, Distribution, LinkSpec};
-use rafture_types::duration;
 
 use crate::error::Error;
 use crate::timing::milliseconds;
@@ -190,55 +189,14 @@ impl Known {
     }
 }
 
-/// Reads rows of milliseconds, separated by spaces or commas; `#` starts a comment.
 fn read(path: &Path) -> Result<Vec<Vec<f64>>, Error> {
     let name = path.display();
     let (text, _) = text::read(path).map_err(|error| {
         let known = KNOWN.map(|known| known.name).join(", ");
         Error::Argument(format!("cannot read the matrix `{name}`: {error} (hint: a file, or one of {known})"))
     })?;
-    parse(&text).map_err(|(line, complaint)| Error::Argument(format!("{name}:{line}: {complaint}")))
-}
-
-fn parse(text: &str) -> Result<Vec<Vec<f64>>, (usize, String)> {
-    let mut rows: Vec<(usize, Vec<f64>)> = Vec::new();
-    for (number, line) in (1..).zip(text.lines()) {
-        let content = line.split('#').next().unwrap_or_default();
-        let words = content
-            .split([' ', '\t', ',', ';'])
-            .map(|word| word.trim_matches('"'))
-            .filter(|word| !word.is_empty());
-        let row: Result<Vec<f64>, String> = words.map(round_trip_ms).collect();
-        let row = row.map_err(|complaint| (number, complaint))?;
-        if !row.is_empty() {
-            rows.push((number, row));
-        }
-    }
-    let count = rows.len();
-    if let Some((number, row)) = rows.iter().find(|(_, row)| row.len() != count) {
-        let complaint = format!(
-            "the matrix is not square: this row has {} of {count} columns (hint: one row and one column for each node)",
-            row.len()
-        );
-        return Err((*number, complaint));
-    }
-    if count < 3 {
-        return Err((1, format!("a matrix for {count} nodes (hint: at least 3, with one row each)")));
-    }
-    let wrong = rows.iter().enumerate().find(|(place, (_, row))| row[*place] != 0.0);
-    if let Some((place, (number, row))) = wrong {
-        let (ms, column) = (row[place], place + 1);
-        let complaint =
-            format!("the round trip of a node to itself is {ms} ms (hint: column {column} must be 0)");
-        return Err((*number, complaint));
-    }
-    Ok(rows.into_iter().map(|(_, row)| row).collect())
-}
-
-fn round_trip_ms(word: &str) -> Result<f64, String> {
-    let ms = word.parse().ok().or_else(|| duration::parse(word).map(milliseconds));
-    let ms = ms.filter(|ms| (0.0..=60_000.0).contains(ms));
-    ms.ok_or_else(|| format!("`{}` is not a round trip (hint: milliseconds, 0 to 60000)", text::start(word)))
+    crate::matrix::parse(&text)
+        .map_err(|(line, complaint)| Error::Argument(format!("{name}:{line}: {complaint}")))
 }
 
 /// Connects to a host several times, which takes one round trip each. Returns the times in milliseconds, sorted.
@@ -269,26 +227,6 @@ fn rounded(value: f64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn errors_in_a_matrix_name_the_line() {
-        let good = "# three\n0 10 20\n10, 0, 30ms\n20 30 0 # the last\n";
-        assert_eq!(
-            parse(good),
-            Ok(vec![vec![0.0, 10.0, 20.0], vec![10.0, 0.0, 30.0], vec![20.0, 30.0, 0.0]])
-        );
-        let complaint = |text: &str| parse(text).expect_err("it has an error");
-        assert_eq!(complaint("0 1 2\n1 0\n2 1 0\n").0, 2);
-        assert!(complaint("0 1 2\n1 0\n2 1 0\n").1.contains("this row has 2 of 3 columns"));
-        assert!(complaint("0 1 2\n1 0 1\n").1.contains("not square"));
-        assert_eq!(
-            complaint("0 1 2\n1 0 x\n2 1 0\n"),
-            (2, "`x` is not a round trip (hint: milliseconds, 0 to 60000)".into())
-        );
-        assert_eq!(complaint("0 1 2\n1 5 1\n2 1 0\n").0, 2);
-        assert!(complaint("").1.contains("0 nodes"));
-        assert!(complaint("0 -1 2\n1 0 1\n2 1 0\n").1.contains("`-1`"));
-    }
 
     #[test]
     fn well_known_networks_are_square_and_symmetric() {

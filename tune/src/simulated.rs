@@ -1,4 +1,4 @@
-//! Trials in simulation: hundreds of thousands of leader failures, and the rate of false elections.
+//! Trials in simulation: leader failures, and the rate of false elections.
 //!
 //! Each trial has its own seed, so the results do not depend on the number of threads.
 
@@ -6,56 +6,60 @@ use std::ops::Range;
 use std::thread;
 use std::time::Duration;
 
-use rafture_measured::{Measurements, Model, stretched};
+use rafture_measured::{Model, stretched};
 use rafture_reports::tune::statistics::share_interval;
-use rafture_reports::tune::{FailureKind, Source, Spread, Steady, Target, Timing, Trial};
+use rafture_reports::tune::{FailureKind, Source, Spread, Steady, Timing};
 use rafture_simulated_node::elections::closed_form::split_vote_share;
-use rafture_simulated_node::elections::{self, Conditions, Distribution, Settled, Setup, Silence};
+use rafture_simulated_node::elections::{self, Conditions, Distribution, Library, Settled, Setup, Silence};
+use rafture_workloads::systems::timing::Election;
 use serde_json::{Value, json};
 
 use crate::error::Error;
 use crate::library::HARMLESS_SHARE;
-use crate::results::{record, steady};
-use crate::vendor::Election;
+use crate::results::{Simulated, record, steady};
+use crate::variations::{LONGER_STALLS, Variation};
+use crate::vendor::Vendor;
 use crate::work::Work;
 use crate::{Plan, parallel};
 
 /// Trials that a thread takes at a time.
-const CHUNK: u64 = 2000;
-/// With longer stalls, a rough rate is enough: there is one of them for this many trials.
-const TRIALS_PER_LONGER_STALL: u64 = 5;
+const CHUNK: u64 = 250;
 /// Simulated heartbeats for each trial, to find false elections that the network causes.
-const HEARTBEATS_PER_TRIAL: u64 = 4;
-/// For one setting. They take a few seconds, and prove the default target for heartbeats from 30 ms on.
-const HEARTBEATS_MAX: u64 = 12_000_000;
+const HEARTBEATS_PER_TRIAL: u64 = 50;
+/// The network is not simulated if it causes fewer false elections per hour: once in ten years.
+const NEGLIGIBLE_PER_HOUR: f64 = 1.0 / 87_660.0;
 /// Split votes are counted for ranges that begin at least here, so that only their width matters.
 const SPLIT_VOTES_LOW_MS: f64 = 150.0;
 /// The widths of the ranges for which split votes are counted, in delays of a message.
 const WIDTHS: [f64; 12] = [1.0, 1.5, 2.0, 3.0, 4.0, 6.0, 8.0, 12.0, 16.0, 24.0, 32.0, 48.0];
-
-/// Kills from which the median outage of another system is estimated.
-const MEDIAN_TRIALS: u64 = 400;
+/// Kills for the median outage of another system.
+const ROUGH_TRIALS: u64 = 400;
 /// This avoids an infinite duration; it is less than once in 100 billion years.
-pub(super) const RAREST_PER_HOUR: f64 = 1e-15;
+const RAREST_PER_HOUR: f64 = 1e-15;
 
-/// What false elections depend on.
+/// What causes false elections.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum Figure {
+pub(super) enum Cause {
     Stalls,
-    Syncs,
-    RoundTrips,
+    SlowSyncs,
+    /// As the files have them.
+    LatePackets,
+    /// Jitter and loss.
+    Network,
 }
 
-/// Simulates one setting.
+/// Simulates one setting. All settings have the same seeds, so that chance does not make one look better than its neighbour.
 pub(super) struct Simulator<'a> {
     work: &'a Work<'a>,
     pub(super) setup: Setup,
     pub(super) conditions: Conditions,
-    /// The index of the setting.
-    setting: usize,
+    /// How long a new leader needs before it serves clients.
+    pub(super) takeover_ns: u64,
+    /// The measured durations that can cause an election.
+    slow_syncs: Option<Distribution>,
+    spikes: Option<Distribution>,
+    stall_ns: f64,
     base_seed: u64,
-    /// This figure is twice as bad in the time without failures.
-    doubled: Option<Figure>,
 }
 
 /// How often each process stalls, and how long on average. The duration has an exponential distribution.
@@ -66,11 +70,6 @@ pub(super) struct Stalls {
 }
 
 impl Stalls {
-    /// Few operators know how long their processes stall, so the advice says what longer stalls would change.
-    pub(super) fn longer(self) -> Stalls {
-        Stalls { mean: 5 * self.mean, ..self }
-    }
-
     pub(super) fn assumption(self) -> String {
         format!(
             "the simulation assumes that each process stalls {} times per hour for {} ms on average; false elections depend on it (`--stalls`, `--stall`)",
@@ -80,144 +79,163 @@ impl Stalls {
     }
 }
 
+fn library(election: Election) -> Library {
+    match election {
+        Election::Hashicorp => Library::Hashicorp,
+        Election::Etcd => Library::Etcd,
+    }
+}
+
+fn ns(ms: f64) -> u64 {
+    (ms * 1e6) as u64
+}
+
 impl<'a> Simulator<'a> {
     /// `timing` is the one that the system really has, which may differ from the configured one.
-    pub(super) fn new(work: &'a Work<'a>, timing: &Timing, setting: usize, base_seed: u64) -> Simulator<'a> {
-        let (described, measurements) =
-            (work.plan.system.profile().timing_limits, work.plan.measurements.as_ref());
-        let ns = |ms: f64| (ms * 1e6) as u64;
+    pub(super) fn new(
+        work: &'a Work<'a>,
+        timing: &Timing,
+        base_seed: u64,
+        variation: Option<Variation>,
+    ) -> Simulator<'a> {
+        let (plan, network) = (&work.plan, work.plan.network.varied(variation));
+        let (described, files) = (plan.system.profile().timing_limits, plan.measurements.as_ref());
         let [low, high] = timing.election_timeout_ms;
-        let links = work.plan.network.links();
+        let links = network.links();
         let uniform = Setup::uniform(links.len(), (ns(low), ns(high)), ns(timing.heartbeat_ms), links[0][1]);
-        let setup = Setup { links, sync: work.syncs.wanted, pre_vote: work.plan.pre_vote, ..uniform };
+        let setup = Setup { links, sync: work.syncs.wanted, pre_vote: plan.pre_vote, ..uniform };
 
-        let Model { syncs, round_trips, .. } =
-            measurements.map(|all| all.models[0].clone()).unwrap_or_default();
+        let model = usize::from(variation == Some(Variation::OpenBucket));
+        let Model { syncs, round_trips, spikes } =
+            files.map(|all| all.models[model].clone()).unwrap_or_default();
+        let varied = |all: Option<Distribution>, by| {
+            stretched(&all?, 0.0, if variation == Some(by) { 2.0 } else { 1.0 })
+        };
+        let syncs = varied(syncs, Variation::Syncs);
         // A leader waits for the answer to a heartbeat before the next one, so a round trip of its lease is always used up.
         let lease_share = described.and_then(|system| system.lease_share);
-        let lease_ns = lease_share.map(|share| ns(share * low - work.plan.network.round_trip_ms_max()));
-        let elects_like_hashicorp = described.is_some_and(|system| system.elects_like_hashicorp);
-        let conditions = Conditions { syncs, round_trips, lease_ns, elects_like_hashicorp };
-        Simulator { work, setup, conditions, setting, base_seed, doubled: None }
-    }
-
-    pub(super) fn doubled(mut self, figure: Figure) -> Simulator<'a> {
-        if figure == Figure::RoundTrips {
-            for link in self.setup.links.iter_mut().flatten() {
-                link.delay.base_ns *= 2;
-                link.delay.tail_ns *= 2;
-            }
-            let round_trip_ns = (1e6 * self.work.plan.network.round_trip_ms_max()) as u64;
-            self.conditions.lease_ns = self.conditions.lease_ns.map(|ns| ns.saturating_sub(round_trip_ns));
+        let election =
+            described.and_then(|system| system.election).or(plan.vendor.and_then(|vendor| vendor.election));
+        let takeover_ns = match plan.stood_for() {
+            Some(_) => plan.vendor.map_or(0, |vendor| ns(vendor.takeover_ms)),
+            None => described.map_or(0, |system| system.takeover.as_nanos() as u64),
+        };
+        let longer = if variation == Some(Variation::Stalls) { LONGER_STALLS } else { 1.0 };
+        Simulator {
+            work,
+            setup,
+            takeover_ns,
+            slow_syncs: syncs.clone().filter(|_| files.is_some_and(|all| all.stall_leader())),
+            spikes: varied(spikes, Variation::RoundTrips),
+            conditions: Conditions {
+                syncs,
+                round_trips: varied(round_trips, Variation::RoundTrips),
+                lease_ns: lease_share.map(|share| ns(share * low - network.round_trip_ms_max())),
+                library: election.map(library),
+            },
+            stall_ns: longer * plan.stalls.mean.as_nanos() as f64,
+            base_seed,
         }
-        Simulator { doubled: Some(figure), ..self }
     }
 
-    fn factor(&self, figure: Figure) -> f64 {
-        if self.doubled == Some(figure) { 2.0 } else { 1.0 }
-    }
-
-    /// After a kill, in another system on the same network and disks.
-    pub(super) fn median_outage_ms(mut self, election: Election) -> f64 {
-        self.setup.pre_vote = election != Election::Plain;
-        self.conditions.elects_like_hashicorp = election == Election::Hashicorp;
-        let trials = fail(
-            &Settled::with(&self.setup, &self.conditions),
-            elections::LeaderFault::Kill,
-            self.first_seed(16),
-            MEDIAN_TRIALS,
-        );
+    /// After a kill, in the newest version of another system on the same network and disks.
+    pub(super) fn median_outage_ms(mut self, vendor: &Vendor) -> f64 {
+        self.setup.pre_vote = vendor.has_pre_vote("newest");
+        self.conditions.library = vendor.election.map(library);
+        let settled = Settled::with(&self.setup, &self.conditions);
+        let trials = fail(&settled, elections::LeaderFault::Kill, self.first_seed(16), ROUGH_TRIALS);
         let outages =
             trials.iter().flatten().map(|trial| trial.write_ns.map_or(f64::INFINITY, |ns| ns as f64 / 1e6));
-        Spread::of(outages.collect()).map_or(f64::INFINITY, |spread| spread.p50)
+        Spread::of(outages.collect()).map_or(f64::INFINITY, |spread| spread.p50 + vendor.takeover_ms)
     }
 
     /// Each kind of simulation has its own number as `purpose`, so that their trials are independent.
     pub(super) fn first_seed(&self, purpose: u64) -> u64 {
-        seed(self.base_seed, self.setting, purpose)
+        seed(self.base_seed, 0, purpose)
     }
 
-    /// Simulates leader failures. Returns fewer trials if leaders were replaced before they failed.
-    pub(super) fn fail(&self, failure: FailureKind) -> Result<Vec<Trial>, Error> {
-        let kind = match failure {
-            FailureKind::Kill => elections::LeaderFault::Kill,
-            FailureKind::Pause => elections::LeaderFault::Pause,
-            FailureKind::CutOff => elections::LeaderFault::CutOff,
-            FailureKind::Slow => elections::LeaderFault::Slow(self.setup.timeouts_ns[0].1),
-        };
-        let (first_seed, count) = (self.first_seed(failure as u64), self.work.plan.simulated_trials);
-        let trials = match &self.work.library {
-            Some(library) => library.borrow_mut().fail(&self.setup, failure, first_seed, count)?,
-            None => fail(&Settled::with(&self.setup, &self.conditions), kind, first_seed, count),
-        };
-        let takeover_ns = self.work.plan.vendor.map_or(0, |vendor| (1e6 * vendor.takeover_ms) as u64);
-        let served = |trial: elections::Failover| elections::Failover {
-            write_ns: trial.write_ns.map(|ns| ns + takeover_ns),
-            ..trial
-        };
-        let record = |(number, trial): (u64, Option<_>)| {
-            Some(record(served(trial?), Source::Simulated, self.setting, failure, number))
-        };
-        Ok((0..).zip(trials).filter_map(record).collect())
-    }
-
-    /// The rate of false elections. Their causes are simulated one after the other.
-    pub(super) fn steady(&self) -> Result<Vec<Steady>, Error> {
-        let Plan { network, measurements, stalls, steady_trials, .. } = &self.work.plan;
-        let mut all = self.with_process_stalls(*stalls, *steady_trials)?;
-        all.extend(self.with_measured(0)?);
-        let has_measured_jitter = measurements.as_ref().is_some_and(|all| all.round_trips.count() > 0.0);
-        let varies = network.jitter > Duration::ZERO && !has_measured_jitter || network.loss > 0.0;
-        // If every message takes the same time, only stalls can delay a heartbeat.
-        if self.work.library.is_none() && (varies || all.is_empty()) {
-            all.push(self.on_network());
+    /// Simulates `count` failures of each kind. A trial is missing if its leader was replaced before it failed.
+    pub(super) fn fail_all(&self, count: u64) -> Result<Simulated, Error> {
+        let (failures, mut all) = (&self.work.plan.failures, Vec::new());
+        for &failure in failures {
+            self.work.check_stop()?;
+            let kind = match failure {
+                FailureKind::Kill => elections::LeaderFault::Kill,
+                FailureKind::Pause => elections::LeaderFault::Pause,
+                FailureKind::CutOff => elections::LeaderFault::CutOff,
+                FailureKind::Slow => elections::LeaderFault::Slow(self.setup.timeouts_ns[0].1),
+            };
+            let first_seed = self.first_seed(failure as u64);
+            let trials = match &self.work.library {
+                Some(library) => library.borrow_mut().fail(&self.setup, failure, first_seed, count)?,
+                None => fail(&Settled::with(&self.setup, &self.conditions), kind, first_seed, count),
+            };
+            let served = |trial: elections::Failover| elections::Failover {
+                write_ns: trial.write_ns.map(|ns| ns + self.takeover_ns),
+                ..trial
+            };
+            let record = |(number, trial): (u64, Option<_>)| {
+                Some(record(served(trial?), Source::Simulated, 0, failure, number))
+            };
+            all.extend((0..).zip(trials).filter_map(record));
         }
-        Ok(all)
+        Ok(Simulated::of(all, count * failures.len() as u64))
     }
 
-    /// The false elections that the network causes. If the usual time has none, it simulates as long as a proof of the target needs.
-    fn on_network(&self) -> Steady {
-        let usual = HEARTBEATS_PER_TRIAL * self.work.plan.steady_trials;
-        let first = without_stalls(&self.setup, usual, self.first_seed(11));
-        let Target::FalseElectionsPerHour(target) = self.work.plan.target else { return first };
-        // Half of the target is left for the other causes.
-        let factor = first.per_hour_interval[1] / (target / 2.0);
-        if first.elections > 0 || factor <= 1.0 || self.work.arguments.trials.is_some() {
-            return first;
+    /// The causes of false elections that this cluster has. There is at least one.
+    pub(super) fn causes(&self) -> Vec<Cause> {
+        let (plan, link) = (&self.work.plan, self.setup.links[0][1]);
+        let syncs_per_hour = plan.measurements.as_ref().and_then(|files| files.syncs_per_hour);
+        let varies = link.delay.tail_ns > 0 && self.spikes.is_none() || link.loss > 0.0;
+        let all = [
+            (plan.stalls.per_hour > 0.0, Cause::Stalls),
+            (self.slow_syncs.is_some() && syncs_per_hour.is_some(), Cause::SlowSyncs),
+            (self.spikes.is_some(), Cause::LatePackets),
+            (varies && self.work.library.is_none(), Cause::Network),
+        ];
+        let found = Vec::from_iter(all.into_iter().filter_map(|(holds, cause)| holds.then_some(cause)));
+        if found.is_empty() { vec![Cause::Network] } else { found }
+    }
+
+    /// The rate of false elections for each cause.
+    pub(super) fn steady_all(&self) -> Result<Vec<Steady>, Error> {
+        self.causes().into_iter().map(|cause| self.steady(cause, 1)).collect()
+    }
+
+    /// The rate for one cause, from `effort` times the usual trials.
+    pub(super) fn steady(&self, cause: Cause, effort: u64) -> Result<Steady, Error> {
+        self.work.check_stop()?;
+        let (plan, nodes) = (&self.work.plan, self.setup.nodes() as f64);
+        let syncs_per_hour = plan.measurements.as_ref().and_then(|files| files.syncs_per_hour).unwrap_or(0.0);
+        let count = effort * plan.steady_trials;
+        match (cause, &self.slow_syncs, &self.spikes) {
+            (Cause::Stalls, ..) => {
+                self.with_stalls(Silence::Process(self.stall_ns), nodes * plan.stalls.per_hour, count)
+            }
+            (Cause::SlowSyncs, Some(syncs), _) => {
+                self.with_stalls(Silence::Sync(syncs), syncs_per_hour, count)
+            }
+            (Cause::LatePackets, _, Some(spikes)) => self.with_stalls(Silence::Network(spikes), nodes, count),
+            _ => Ok(self.on_network(count)),
         }
-        let heartbeats = (factor * usual as f64) as u64;
-        without_stalls(&self.setup, heartbeats.min(HEARTBEATS_MAX), self.first_seed(11))
     }
 
-    /// The rate of false elections because of longer stalls; none if there are no stalls.
-    pub(super) fn longer_stalls(&self) -> Result<Vec<Steady>, Error> {
-        let count = self.work.plan.steady_trials.div_ceil(TRIALS_PER_LONGER_STALL);
-        self.with_process_stalls(self.work.plan.stalls.longer(), count)
-    }
-
-    /// The rate of false elections if the durations in the open buckets of the measurements are longer; none without such buckets.
-    pub(super) fn longer_open(&self) -> Result<Vec<Steady>, Error> {
-        let is_open = self.work.plan.measurements.as_ref().is_some_and(Measurements::has_open_bucket);
-        if is_open { self.with_measured(1) } else { Ok(Vec::new()) }
-    }
-
-    fn with_process_stalls(&self, stalls: Stalls, count: u64) -> Result<Vec<Steady>, Error> {
-        let cause = Silence::Process(self.factor(Figure::Stalls) * stalls.mean.as_nanos() as f64);
-        let per_hour = self.setup.nodes() as f64 * stalls.per_hour;
-        (per_hour > 0.0).then(|| self.with_stalls(cause, per_hour, count)).into_iter().collect()
-    }
-
-    /// `model` is an index in [`Measurements::models`].
-    fn with_measured(&self, model: usize) -> Result<Vec<Steady>, Error> {
-        let Some(measurements) = &self.work.plan.measurements else { return Ok(Vec::new()) };
-        let Model { syncs, spikes, .. } = &measurements.models[model];
-        let scaled = |all: &Option<Distribution>, figure| stretched(all.as_ref()?, 0.0, self.factor(figure));
-        let round_trips = scaled(spikes, Figure::RoundTrips);
-        let syncs = scaled(syncs, Figure::Syncs).filter(|_| measurements.stall_leader());
-        let slow_syncs = syncs.as_ref().map(Silence::Sync).zip(measurements.syncs_per_hour);
-        let late_packets = round_trips.as_ref().map(|all| (Silence::Network(all), self.setup.nodes() as f64));
-        let simulate = |(cause, per_hour)| self.with_stalls(cause, per_hour, self.work.plan.steady_trials);
-        slow_syncs.into_iter().chain(late_packets).map(simulate).collect()
+    fn on_network(&self, count: u64) -> Steady {
+        let most = self.setup.network_elections_max().max(RAREST_PER_HOUR);
+        if most < NEGLIGIBLE_PER_HOUR {
+            // The time without an election that would prove as much.
+            return steady(Source::Simulated, "network", 0, 3.0 / most);
+        }
+        let (setup, first_seed) = (&self.setup, self.first_seed(11));
+        let parts = on_all_cpus(count, |numbers| {
+            let heartbeats = HEARTBEATS_PER_TRIAL * (numbers.end - numbers.start);
+            without_stalls(setup, heartbeats, first_seed.wrapping_add(numbers.start))
+        });
+        let (elections, hours) =
+            (parts.iter().map(|part| part.elections).sum(), parts.iter().map(|part| part.hours).sum());
+        let found = steady(Source::Simulated, "network", elections, hours);
+        let [low, high] = found.per_hour_interval;
+        Steady { per_hour_interval: [low, if elections == 0 { high.min(most) } else { high }], ..found }
     }
 
     /// `per_hour` counts all stalls of the cause. For the network it counts hours of nodes, because its distribution is one over time.
@@ -252,19 +270,18 @@ impl<'a> Simulator<'a> {
 
 /// How often no candidate wins the first election on this network, for ranges of growing width.
 pub(super) fn split_votes(work: &Work<'_>) -> Vec<Value> {
-    let Plan { network, timings, failures, simulated_trials, .. } = &work.plan;
+    let Plan { network, simulated_trials, .. } = &work.plan;
     let (nodes, latency_ms) = (network.nodes() as u32, network.one_way_ms_mean());
     if work.arguments.real || work.library.is_some() || latency_ms == 0.0 {
         return Vec::new();
     }
-    let lows_ms = timings.iter().map(|timing| timing.election_timeout_ms[0]);
-    let low_ms = lows_ms.fold(SPLIT_VOTES_LOW_MS, f64::max);
+    let low_ms = SPLIT_VOTES_LOW_MS.max(5.0 * network.round_trip_ms_max());
     // In a narrow range a trial has many elections, so it costs as much as dozens of others.
-    let count = (simulated_trials * failures.len() as u64 / 100).max(20);
-    let point = |(number, width): (usize, f64)| {
+    let count = (simulated_trials / 10).max(20);
+    let point = |width: f64| {
         let range_ms = width * latency_ms;
         let timing = Timing { heartbeat_ms: low_ms / 5.0, election_timeout_ms: [low_ms, low_ms + range_ms] };
-        let simulator = Simulator::new(work, &timing, 1000 + number, work.arguments.seed);
+        let simulator = Simulator::new(work, &timing, work.arguments.seed, None);
         let found = simulate(&simulator.setup, elections::LeaderFault::Kill, simulator.first_seed(12), count);
         json!({
             "range_ms": range_ms,
@@ -274,7 +291,7 @@ pub(super) fn split_votes(work: &Work<'_>) -> Vec<Value> {
             "closed_form": (width > 1.0).then(|| split_vote_share(nodes, nodes - 1, 1.0 / width)),
         })
     };
-    WIDTHS.into_iter().enumerate().map(point).collect()
+    WIDTHS.into_iter().map(point).collect()
 }
 
 /// The false elections during this number of heartbeats, if no node fails or stalls.

@@ -1,9 +1,7 @@
 //! What the makers of each system advise, and how its timing is changed in a running cluster.
 
 use rafture_reports::tune::Timing;
-
-/// The tuning guide of etcd asks for a timeout of at least so many round trips. The other vendors name no rule, so they get the same.
-pub(crate) const ROUND_TRIPS_MIN: f64 = 10.0;
+use rafture_workloads::systems::timing::Election;
 
 pub(crate) struct Vendor {
     /// As the reports have it. `--system` has it in lower case.
@@ -11,8 +9,8 @@ pub(crate) struct Vendor {
     pub(crate) default: Timing,
     /// The shortest election timeout that it advises for production. That is its default, unless its manual names a shorter one.
     pub(crate) shortest_ms: f64,
-    pub(crate) election: Election,
-    /// How long a new leader waits before it serves clients.
+    pub(crate) election: Option<Election>,
+    /// How long a new leader needs before it serves clients, if another system stands in for this one.
     pub(crate) takeover_ms: f64,
     /// The first version with PreVote.
     pre_vote_since: [u32; 2],
@@ -20,13 +18,6 @@ pub(crate) struct Vendor {
     pub(crate) stand_in: Option<&'static str>,
     /// The safe order of a change.
     pub(crate) rolling: &'static str,
-}
-
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Election {
-    PreVote,
-    Plain,
-    Hashicorp,
 }
 
 /// In a mixed cluster, the longest heartbeat must stay well below the shortest timeout.
@@ -41,7 +32,7 @@ const fn vendor(name: &'static str, election_timeout_ms: [f64; 2], heartbeat_ms:
         name,
         default: Timing { heartbeat_ms, election_timeout_ms },
         shortest_ms: election_timeout_ms[0],
-        election: Election::PreVote,
+        election: None,
         takeover_ms: 0.0,
         pre_vote_since: [0, 0],
         stand_in: None,
@@ -53,21 +44,29 @@ const fn vendor(name: &'static str, election_timeout_ms: [f64; 2], heartbeat_ms:
 const fn hashicorp(name: &'static str, default_ms: f64) -> Vendor {
     Vendor {
         shortest_ms: 1000.0,
-        election: Election::Hashicorp,
+        election: Some(Election::Hashicorp),
         rolling: SMALL_STEPS,
         ..vendor(name, [default_ms, 3.0 * default_ms], default_ms / 5.0)
     }
 }
 
 static VENDORS: [Vendor; 10] = [
-    Vendor { pre_vote_since: [3, 5], ..vendor("etcd", [1000.0, 2000.0], 100.0) },
+    Vendor {
+        pre_vote_since: [3, 5],
+        election: Some(Election::Etcd),
+        ..vendor("etcd", [1000.0, 2000.0], 100.0)
+    },
     hashicorp("hashicorp/raft", 1000.0),
     Vendor { pre_vote_since: [1, 20], ..hashicorp("consul", 5000.0) },
-    // Its autopilot first asks the failed server for its health, and gives up after a second.
-    Vendor { pre_vote_since: [1, 9], takeover_ms: 1000.0, ..hashicorp("nomad", 1000.0) },
-    Vendor { pre_vote_since: [1, 18], stand_in: Some("nomad"), ..hashicorp("Vault", 5000.0) },
+    Vendor { pre_vote_since: [1, 9], ..hashicorp("nomad", 1000.0) },
     Vendor {
-        election: Election::Plain,
+        pre_vote_since: [1, 18],
+        takeover_ms: 1000.0,
+        stand_in: Some("nomad"),
+        ..hashicorp("Vault", 5000.0)
+    },
+    Vendor {
+        pre_vote_since: [u32::MAX; 2],
         rolling: "Restart one node at a time, the leader last. In each round, at most double or halve the timeout. Use no lease reads meanwhile.",
         ..vendor("openraft", [450.0, 600.0], 50.0)
     },
@@ -88,12 +87,7 @@ impl Vendor {
 
     pub(crate) fn has_pre_vote(&self, version: &str) -> bool {
         let parts = version.trim_start_matches('v').split('.').take(2);
-        parts.map(|part| part.parse().unwrap_or(u32::MAX)).ge(self.pre_vote_since)
-    }
-
-    /// The shortest timeout within its guidance on this network, in tenths of a second.
-    pub(crate) fn floor_ms(&self, round_trip_ms: f64) -> f64 {
-        self.shortest_ms.max((ROUND_TRIPS_MIN * round_trip_ms / 100.0).ceil() * 100.0)
+        parts.map(|part| part.parse().unwrap_or(u32::MAX - 1)).ge(self.pre_vote_since)
     }
 
     /// Its default with all times scaled to this shortest timeout.

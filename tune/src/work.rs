@@ -45,9 +45,11 @@ pub fn tune(
         return Err(Error::Cluster(message));
     }
     if let Some(library) = &library {
-        plan.timings.iter_mut().for_each(|timing| *timing = library.scaled(timing));
-        plan.default = Some(plan.timings.len());
-        plan.timings.push(library.timing);
+        plan.candidates
+            .iter_mut()
+            .chain(&mut plan.current)
+            .for_each(|timing| *timing = library.scaled(timing));
+        plan.default = Some(library.timing);
         plan.current = plan.current.or(plan.default);
         plan.system_name = library.name().to_owned();
         plan.vendor = Vendor::of("openraft").filter(|_| library.name().starts_with("openraft 0.9"));
@@ -94,10 +96,20 @@ impl Work<'_> {
             warnings: Vec::from_iter(slow_disk),
             settings: Vec::new(),
             default: None,
+            current: None,
             checks: Vec::new(),
             split_votes: Vec::new(),
             sections: Vec::new(),
         }
+    }
+
+    /// The timing that the system really has if it is configured with this one.
+    pub(crate) fn real_timing(&self, timing: &Timing) -> Result<Timing, Error> {
+        if self.library.is_some() {
+            return Ok(*timing);
+        }
+        let config = self.plan.timing_config(timing).map_err(Error::Argument)?;
+        Ok(crate::timing::reported_timing(&config.effective))
     }
 
     /// An error if the user has interrupted the command.

@@ -28,9 +28,8 @@ pub(crate) enum Unit {
 
 /// If the largest value is this many times the smallest one, the axis is logarithmic.
 const LOG_FROM: f64 = 15.0;
-/// Ticks of a frequency axis, per hour: each minute, hour, day, month, year, 10 and 100 years.
-const FREQUENCIES: [f64; 7] =
-    [60.0, 1.0, 1.0 / 24.0, 1.0 / 720.0, 1.0 / 8_766.0, 1.0 / 87_660.0, 1.0 / 876_600.0];
+/// Ticks of a frequency axis, per hour: each second, minute, hour, day, month and year.
+const FREQUENCIES: [f64; 6] = [3600.0, 60.0, 1.0, 1.0 / 24.0, 1.0 / 720.0, 1.0 / 8_766.0];
 
 impl Axis {
     pub(crate) const SHARES: Axis = Axis { from: 0.0, until: 1.0, is_log: false, unit: Unit::Share };
@@ -165,7 +164,7 @@ mod tests {
         assert_eq!([0.0, 250.0, 1_500.0].map(|ms| axis.label(ms)), ["0 ms", "250 ms", "1.5 s"]);
         let rates = Axis::logarithmic((1e-4, 2.0), Unit::Frequency);
         let labels: Vec<String> = rates.ticks(9.0).into_iter().map(|tick| rates.label(tick)).collect();
-        assert_eq!(labels, ["once per hour", "once per day", "once in 30 days", "once per year"]);
+        assert_eq!(labels, ["once per hour", "once per day", "once in 30 days", "once a year"]);
     }
 
     /// The span of a counterexample can be a few microseconds.

@@ -1,8 +1,8 @@
 //! Texts for timings, rates, shares and intervals, the same on the terminal, in Markdown and on the page.
 //! Durations are written by `crate::wording`.
 
-use super::{FailureKind, LongerStalls, Recommendation, Setting, Target, Timing, Tuning};
-use crate::wording::{duration, frequency, measured_frequency, number};
+use super::{FailureKind, Recommendation, Setting, Source, Target, Timing, Tuning, WhatIf};
+use crate::wording::{duration, frequency, number};
 
 /// `50 ms`.
 pub(crate) fn heartbeat(timing: &Timing) -> String {
@@ -57,32 +57,23 @@ pub(super) fn interval(bounds: [Option<f64>; 2]) -> String {
     }
 }
 
-/// The rate of false elections of a setting: `3 per day`, `none seen` or `not measured`.
+/// The rate of false elections of a setting: `3 per day`, `at most 3 per day` if hardly any was seen, or `not measured`.
 pub(super) fn false_elections(setting: &Setting) -> String {
-    match setting.false_elections_per_hour_interval {
-        Some(_) => measured_frequency(setting.false_elections_per_hour),
-        None => "not measured".to_owned(),
+    let Some([_, high]) = setting.false_elections_per_hour_interval else { return "not measured".to_owned() };
+    let [rate, most] = [setting.false_elections_per_hour, high].map(frequency);
+    if rate != most && 10.0 * setting.false_elections_per_hour < high {
+        format!("at most {most}")
+    } else {
+        rate
     }
 }
 
 /// An interval of rates: `once in 10 days to 3 per day`.
 pub(super) fn frequency_interval([low, high]: [f64; 2]) -> String {
     match (frequency(low), frequency(high)) {
-        (_, high) if low <= 0.0 => format!("at most {high}"),
         (low, high) if low == high => high,
+        (low, high) if low == frequency(0.0) => format!("at most {high}"),
         (low, high) => format!("{low} to {high}"),
-    }
-}
-
-/// `writes succeed again within 500 ms after 99 of 100 leader failures`.
-pub(super) fn target(target: Target) -> String {
-    match target {
-        Target::OutageMs(ms) => {
-            format!("writes succeed again within {} after 99 of 100 leader failures", duration(ms))
-        }
-        Target::FalseElectionsPerHour(per_hour) => {
-            format!("false elections at most {}", frequency(per_hour))
-        }
     }
 }
 
@@ -94,61 +85,53 @@ pub(super) fn measured(target: Target, value: f64) -> String {
     }
 }
 
-/// Outage and false elections of the recommended setting, in two sentences.
-pub(super) fn outcome(recommendation: &Recommendation) -> String {
-    let (p50, p99) = (duration(recommendation.outage_p50_ms), duration(recommendation.outage_p99_ms));
-    let often = about(recommendation.false_elections_per_hour);
-    format!("Outage after a leader failure: {p50} (median), {p99} (p99). False elections: {often}.")
+/// The figures of the recommended setting with their intervals, and beside them those of the present one.
+pub(super) fn outcome(tuning: &Tuning, best: &Setting) -> Vec<Vec<String>> {
+    let source = if best.source == Source::Real { "measured" } else { "simulated" };
+    let figures =
+        |one: &Setting| [duration(one.outage_p50_ms), duration(one.outage_p99_ms), false_elections(one)];
+    let rates = best
+        .false_elections_per_hour_interval
+        .map(frequency_interval)
+        .filter(|rates| *rates != false_elections(best));
+    let mut columns = vec![
+        (String::new(), [format!("median outage, {source}"), "p99 outage".into(), "false elections".into()]),
+        ("recommended".into(), figures(best)),
+        (
+            "interval".into(),
+            [
+                interval(best.outage_p50_interval_ms),
+                interval(best.outage_p99_interval_ms),
+                rates.unwrap_or_default(),
+            ],
+        ),
+    ];
+    columns.extend(tuning.present().map(|(name, present)| (name.into(), figures(present))));
+    let headings = columns.iter().map(|(heading, _)| heading.clone()).collect();
+    std::iter::once(headings)
+        .chain((0..3).map(|row| columns.iter().map(|(_, cells)| cells[row].clone()).collect()))
+        .collect()
 }
 
-/// A measured rate: `about once in 26 days`.
-pub(super) fn about(per_hour: f64) -> String {
-    match per_hour {
-        none if none <= 0.0 => "none were seen".to_owned(),
-        often => format!("about {}", frequency(often)),
+/// What would be recommended under a worse input.
+pub(super) fn other_advice(best: &Recommendation, other: &WhatIf) -> String {
+    match other.timing {
+        Some(timing) if timing == best.timing => "the same".into(),
+        Some(timing) => timeout(&timing),
+        None => "none of these settings".into(),
     }
 }
 
-/// The same figures for the default of the system, to compare with.
-pub(super) fn default(tuning: &Tuning) -> Option<String> {
-    if tuning.default.is_some() && tuning.default == tuning.recommended() {
-        return Some(format!("This is the default of {}.", tuning.system));
-    }
-    let default = tuning.other_default()?;
-    let outage = match [default.outage_p50_ms, default.outage_p99_ms] {
-        [p50, _] if !p50.is_finite() => "no leader is stable with it".to_owned(),
-        outage => {
-            let [p50, p99] = outage.map(duration);
-            format!("{p50} (median), {p99} (p99)")
+/// The assumption that matters most; `None` without a simulation.
+pub(super) fn assumption(best: &Recommendation) -> Option<String> {
+    let first = best.what_if.first()?;
+    Some(match first.timing {
+        Some(timing) if timing == best.timing => {
+            format!("The advice stays the same even if {}.", first.condition)
         }
-    };
-    Some(format!(
-        "The default of {} is {}. Outage: {outage}. False elections: {}.",
-        tuning.system,
-        timing(&default.timing),
-        about(default.false_elections_per_hour)
-    ))
-}
-
-/// What the recommendation assumes about stalls, and what changes if they take longer.
-pub(super) fn longer_stalls(recommendation: &Recommendation) -> Option<String> {
-    let LongerStalls { per_hour, assumed_ms, longer_ms, false_elections_per_hour, timing: other } =
-        recommendation.longer_stalls.as_ref()?;
-    let rate = match *false_elections_per_hour {
-        none if none <= 0.0 => "no false election was seen either".to_owned(),
-        often => format!("there are more false elections: about {}", frequency(often)),
-    };
-    let advice = match other {
-        Some(other) if *other == recommendation.timing => "The recommendation stays the same.".to_owned(),
-        Some(other) => format!("The recommendation is then {}.", timing(other)),
-        None => "Then no setting meets the target.".to_owned(),
-    };
-    let [assumed, longer] = [assumed_ms, longer_ms].map(|ms| number(*ms));
-    Some(format!(
-        "This assumes that each process stalls {} times per hour, for {assumed} ms on average (`--stalls`, `--stall`). With stalls of {longer} ms \
-         {rate}. {advice}",
-        number(*per_hour)
-    ))
+        Some(timing) => format!("If {}, choose {}.", first.condition, timeout(&timing)),
+        None => format!("If {}, none of these settings meets the target.", first.condition),
+    })
 }
 
 /// How many checks met the target; `None` without checks.
@@ -159,26 +142,42 @@ pub(super) fn checks(tuning: &Tuning) -> Option<String> {
     (all > 0).then(|| format!("{met} of {all} {noun} with other seeds met the target."))
 }
 
+/// What is special about a setting: `default, recommended`.
+pub(super) fn marks(tuning: &Tuning, index: usize) -> String {
+    let marks = [
+        (tuning.default == Some(index), "default"),
+        (tuning.current == Some(index) && tuning.current != tuning.default, "current"),
+        (tuning.recommended() == Some(index), "recommended"),
+        (tuning.settings[index].is_below_limit, "below limit"),
+    ];
+    Vec::from_iter(marks.into_iter().filter_map(|(holds, mark)| holds.then_some(mark))).join(", ")
+}
+
 /// All settings as a table with a header row, for the terminal and for Markdown.
 pub(super) fn table(tuning: &Tuning) -> Vec<Vec<String>> {
-    let header = ["timeout", "heartbeat", "outage p50", "p99", "false elections", ""];
-    let rows = tuning.settings.iter().enumerate().map(|(index, setting)| {
-        let note = match index {
-            recommended if tuning.recommended() == Some(recommended) => "recommended",
-            default if tuning.default == Some(default) => "default",
-            _ if !setting.warnings.is_empty() => "warning",
-            _ => "",
-        };
+    let header = ["timeout", "heartbeat", "outage p50", "p99", "false elections", "note"];
+    let rows = tuning.ascending().into_iter().map(|index| {
+        let setting = &tuning.settings[index];
+        let [p50, p99] = [setting.outage_p50_ms, setting.outage_p99_ms].map(duration);
         vec![
             timeout(&setting.timing),
             heartbeat(&setting.timing),
-            duration(setting.outage_p50_ms),
-            duration(setting.outage_p99_ms),
+            p50,
+            p99,
             false_elections(setting),
-            note.to_owned(),
+            marks(tuning, index),
         ]
     });
     std::iter::once(header.map(str::to_owned).to_vec()).chain(rows).collect()
+}
+
+/// The warnings about the whole tuning and about the recommended setting. The page has those of the other settings too.
+pub(super) fn warnings(tuning: &Tuning) -> impl Iterator<Item = &String> {
+    tuning
+        .recommended()
+        .into_iter()
+        .flat_map(|index| &tuning.settings[index].warnings)
+        .chain(&tuning.warnings)
 }
 
 /// What happened to the leader.
@@ -225,7 +224,7 @@ mod tests {
         };
         assert_eq!(
             [rate(2.0, Some([1.0, 3.0])), rate(0.0, Some([0.0, 60.0])), rate(0.0, None)],
-            ["2 per hour", "none seen", "not measured"]
+            ["2 per hour", "at most 60 per hour", "not measured"]
         );
     }
 }

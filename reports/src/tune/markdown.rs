@@ -1,46 +1,34 @@
 //! `summary.md`: half a page for a CI job's summary or a ticket.
 
-use std::fmt::Write;
-
-use super::{Tuning, labels};
+use super::{Section, Tuning, labels, section};
 use crate::page::markdown::{cell, code, table};
 
 pub(super) fn summary(tuning: &Tuning) -> String {
-    let mut text = String::new();
-    write_summary(&mut text, tuning).expect("writing to a string cannot fail");
-    text
-}
-
-fn write_summary(text: &mut String, tuning: &Tuning) -> std::fmt::Result {
-    match &tuning.recommendation {
-        Some(recommendation) => {
-            writeln!(text, "## Recommended: {}\n", labels::timing(&recommendation.timing))?;
-            writeln!(text, "{} {}\n", labels::outcome(recommendation), cell(&recommendation.reason))?;
-            let more =
-                [labels::default(tuning), labels::longer_stalls(recommendation), labels::checks(tuning)];
-            for sentences in more.into_iter().flatten() {
-                writeln!(text, "{}\n", cell(&sentences))?;
-            }
-            for configuration in &recommendation.configuration {
-                let note = configuration.note.as_ref().map(|note| format!(" ({})", cell(note)));
-                writeln!(text, "{}{}:\n", cell(&configuration.system), note.unwrap_or_default())?;
-                let lines: Vec<String> = configuration.lines.iter().map(|line| code(line)).collect();
-                writeln!(text, "```\n{}\n```\n", lines.join("\n"))?;
-            }
-        }
-        None => {
-            let unmet = tuning.unmet.as_deref().unwrap_or_default();
-            writeln!(text, "## No recommendation\n\n{}\n", cell(unmet))?;
-        }
+    let (diagnosis, sections) = section::split(&tuning.sections);
+    let best = tuning.recommendation.as_ref();
+    let heading = best
+        .map_or("No recommendation".into(), |best| format!("Recommended: {}", labels::timing(&best.timing)));
+    let mut parts = vec![format!("## {heading}")];
+    let sentences = tuning.unmet.iter().chain(diagnosis).cloned();
+    parts.extend(
+        sentences
+            .chain(best.and_then(labels::assumption))
+            .chain(labels::checks(tuning))
+            .map(|text| cell(&text)),
+    );
+    parts.extend(tuning.recommended().map(|index| table(&labels::outcome(tuning, &tuning.settings[index]))));
+    if let Some(own) = best.and_then(|best| best.configuration.first()) {
+        let lines: Vec<String> = own.lines.iter().map(|line| code(line)).collect();
+        parts.extend((!lines.is_empty()).then(|| format!("```\n{}\n```", lines.join("\n"))));
+        parts.extend(own.note.as_deref().map(cell));
     }
-    writeln!(text, "{}", table(&labels::table(tuning)).trim_start())?;
-    let warnings = tuning.settings.iter().flat_map(|setting| &setting.warnings).chain(&tuning.warnings);
-    for warning in warnings {
-        writeln!(text, "- {}", cell(warning))?;
-    }
+    parts.push(table(&labels::table(tuning)));
+    parts.extend(labels::warnings(tuning).map(|warning| format!("- {}", cell(warning))));
     let (system, network) = (cell(&tuning.system), cell(&tuning.network.description));
-    writeln!(text, "\n{system} · {} nodes · {network} · seed {}\n", tuning.nodes, tuning.seed)?;
-    writeln!(text, "```sh\n{}\n```", code(&tuning.command))
+    parts.push(format!("{system} · {} nodes · {network} · seed {}", tuning.nodes, tuning.seed));
+    parts.push(format!("```sh\n{}\n```", code(&tuning.command)));
+    parts.extend(sections.iter().map(Section::markdown));
+    Vec::from_iter(parts.iter().map(|part| part.trim_matches('\n'))).join("\n\n") + "\n"
 }
 
 #[cfg(test)]

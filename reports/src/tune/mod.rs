@@ -1,14 +1,13 @@
 //! The results of `rafture tune`: election timeouts, how long outages last with them, and how often healthy leaders are replaced.
 //!
-//! This file is the record. `statistics` computes percentiles and intervals, `recommend` chooses a setting, and `write` writes all files:
+//! This file is the record. `statistics` computes percentiles and intervals, and `write` writes all files:
 //! the page (`page`), its plots (`plot`), the short forms (`terminal`, `markdown`) and every trial (`trials`). `labels` holds the texts that
-//! they share, and `section` further results. Nothing here measures or simulates.
+//! they share, and `section` further results. Nothing here measures, simulates or chooses.
 
 mod labels;
 mod markdown;
 mod page;
 mod plot;
-pub mod recommend;
 mod section;
 pub mod statistics;
 mod terminal;
@@ -68,6 +67,8 @@ pub struct Tuning {
     pub settings: Vec<Setting>,
     /// Index in `settings` of the timing that the system has if nobody configures one.
     pub default: Option<usize>,
+    /// The same for the timing with which the cluster runs. That is the default, unless the user has named another one.
+    pub current: Option<usize>,
     /// Repeated measurements of the recommended setting.
     pub checks: Vec<Check>,
     /// How often no candidate wins the first election, for ranges of growing width.
@@ -117,15 +118,24 @@ pub struct Setting {
     /// What was tried.
     #[serde(flatten)]
     pub timing: Timing,
+    /// Whether its timeout is below the guidance of its vendor, or another lower limit.
+    #[serde(default, rename = "below_limit")]
+    pub is_below_limit: bool,
     /// Median outage over all kinds of leader failures, in milliseconds.
     #[serde(deserialize_with = "or_infinite")]
     pub outage_p50_ms: f64,
-    /// 99th percentile of the same.
+    /// Its 95 % confidence interval, widened by the known error of a simulation. An end is `None` if it is unknown.
+    #[serde(default)]
+    pub outage_p50_interval_ms: [Option<f64>; 2],
+    /// 99th percentile of the outage.
     #[serde(deserialize_with = "or_infinite")]
     pub outage_p99_ms: f64,
+    /// As for the median.
+    #[serde(default)]
+    pub outage_p99_interval_ms: [Option<f64>; 2],
     /// Elections per hour although the leader is healthy: the best estimate.
     pub false_elections_per_hour: f64,
-    /// 95 % confidence interval of that rate; `None` if nothing was measured.
+    /// The interval of that rate, as for the outage; `None` if nothing was measured.
     pub false_elections_per_hour_interval: Option<[f64; 2]>,
     /// Whether the outages above were measured or simulated.
     pub source: Source,
@@ -214,6 +224,9 @@ pub struct Spread {
     /// Median.
     #[serde(deserialize_with = "or_infinite")]
     pub p50: f64,
+    /// Its 95 % confidence interval, as for the 99th percentile.
+    #[serde(default)]
+    pub p50_interval: [Option<f64>; 2],
     /// 99th percentile.
     #[serde(deserialize_with = "or_infinite")]
     pub p99: f64,
@@ -262,8 +275,25 @@ pub struct Recommendation {
     pub reason: String,
     /// What longer stalls would change; `None` if no stalls were simulated.
     pub longer_stalls: Option<LongerStalls>,
-    /// How to configure it in several systems.
+    /// What worse inputs would change. The one that matters most comes first.
+    #[serde(default)]
+    pub what_if: Vec<WhatIf>,
+    /// How to configure it: in the tuned system, and in others if the user has named none.
     pub configuration: Vec<Configuration>,
+}
+
+/// What changes if one input is worse than assumed.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct WhatIf {
+    /// For people: `round trips take twice as long`.
+    pub condition: String,
+    /// The outage that the recommended setting then has.
+    #[serde(deserialize_with = "or_infinite")]
+    pub outage_p99_ms: f64,
+    /// Its false elections.
+    pub false_elections_per_hour: f64,
+    /// What would then be recommended; `None` if no setting meets the target.
+    pub timing: Option<Timing>,
 }
 
 /// What changes if processes stall for longer than assumed.
@@ -378,16 +408,13 @@ impl Setting {
         self.all_failures.get(&source)?.write.as_ref()
     }
 
-    /// 95 % confidence interval of the outage's 99th percentile, as far as it is known.
-    pub(crate) fn outage_p99_interval(&self) -> [Option<f64>; 2] {
-        self.outage(self.source).map_or([None, None], |spread| spread.p99_interval)
-    }
-
-    /// Whether `other` is better in one respect, outage or false elections, and not worse in the other.
-    fn is_dominated_by(&self, other: &Setting) -> bool {
-        let own = [self.outage_p99_ms, self.false_elections_per_hour];
-        let theirs = [other.outage_p99_ms, other.false_elections_per_hour];
-        own != theirs && own.iter().zip(theirs).all(|(own, theirs)| theirs <= *own)
+    /// The upper end of the interval of the figure that the target limits.
+    pub fn bound(&self, target: Target) -> f64 {
+        let high = match target {
+            Target::OutageMs(_) => self.outage_p99_interval_ms[1],
+            Target::FalseElectionsPerHour(_) => self.false_elections_per_hour_interval.map(|[_, high]| high),
+        };
+        high.unwrap_or(f64::INFINITY)
     }
 }
 
@@ -399,21 +426,23 @@ impl Tuning {
         Source::ALL.into_iter().filter(has_results).collect()
     }
 
-    /// For each setting, whether another one is better in one respect and not worse in the other.
-    pub(crate) fn dominated(&self) -> Vec<bool> {
-        let is_dominated = |one: &Setting| self.settings.iter().any(|other| one.is_dominated_by(other));
-        self.settings.iter().map(is_dominated).collect()
-    }
-
     pub(crate) fn recommended(&self) -> Option<usize> {
         let index = self.recommendation.as_ref()?.setting;
         (index < self.settings.len()).then_some(index)
     }
 
-    /// The setting with the system's default timing, unless it is recommended.
-    pub(crate) fn other_default(&self) -> Option<&Setting> {
-        let index = self.default.filter(|index| self.recommended() != Some(*index))?;
-        self.settings.get(index)
+    /// The setting with which the cluster runs and its name, unless it is recommended.
+    pub(crate) fn present(&self) -> Option<(&'static str, &Setting)> {
+        let index = self.current.filter(|index| self.recommended() != Some(*index))?;
+        Some((if self.current == self.default { "default" } else { "current" }, self.settings.get(index)?))
+    }
+
+    /// The indexes of the settings, from the shortest timeout on.
+    pub(crate) fn ascending(&self) -> Vec<usize> {
+        let low = |index: usize| self.settings[index].timing.election_timeout_ms[0];
+        let mut all = Vec::from_iter(0..self.settings.len());
+        all.sort_by(|one, other| low(*one).total_cmp(&low(*other)));
+        all
     }
 }
 
@@ -443,15 +472,5 @@ mod tests {
         assert!(text.contains("\"p99\":null"), "{text}");
         let read: Elections = serde_json::from_str(&text).expect("JSON");
         assert_eq!(read.write.map(|write| write.p99), Some(f64::INFINITY));
-    }
-
-    #[test]
-    fn a_setting_is_dominated_by_one_that_is_better_in_one_respect_and_not_worse_in_the_other() {
-        let [a, b] = [(100.0, 2.0), (100.0, 3.0)].map(|(outage_p99_ms, false_elections_per_hour)| Setting {
-            outage_p99_ms,
-            false_elections_per_hour,
-            ..sample::setting(150.0)
-        });
-        assert!(b.is_dominated_by(&a) && !a.is_dominated_by(&b) && !a.is_dominated_by(&a));
     }
 }

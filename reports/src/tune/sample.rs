@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::{
-    Check, Configuration, Elections, FailureKind, LongerStalls, NetworkFacts, Recommendation, Setting,
-    Source, Steady, Target, Timing, Trial, Tuning, statistics,
+    Check, Configuration, Elections, FailureKind, NetworkFacts, Recommendation, Setting, Source, Steady,
+    Target, Timing, Trial, Tuning, WhatIf, statistics,
 };
 
 const TRIALS: u64 = 200;
@@ -25,8 +25,11 @@ pub(super) fn setting(low: f64) -> Setting {
     let per_hour_interval = statistics::rate_interval(elections, 2.0);
     Setting {
         timing: Timing { heartbeat_ms: low / 3.0, election_timeout_ms: [low, 2.0 * low] },
+        is_below_limit: false,
         outage_p50_ms: write.p50,
+        outage_p50_interval_ms: write.p50_interval,
         outage_p99_ms: write.p99,
+        outage_p99_interval_ms: [Some(0.98 * write.p99), Some(1.02 * write.p99)],
         false_elections_per_hour: per_hour,
         false_elections_per_hour_interval: Some(per_hour_interval),
         source: Source::Real,
@@ -99,6 +102,7 @@ pub(super) fn bare() -> Tuning {
         warnings: Vec::new(),
         settings: Vec::new(),
         default: None,
+        current: None,
         checks: Vec::new(),
         split_votes: Vec::new(),
         sections: Vec::new(),
@@ -115,13 +119,13 @@ pub(super) fn tuning(count: usize) -> Tuning {
         false_elections_per_hour: first.false_elections_per_hour,
         setting: 0,
         reason: "It has the fewest false elections of those that meet the target.".into(),
-        longer_stalls: Some(LongerStalls {
-            per_hour: 60.0,
-            assumed_ms: 20.0,
-            longer_ms: 100.0,
+        longer_stalls: None,
+        what_if: vec![WhatIf {
+            condition: "processes stall for 100 ms".into(),
+            outage_p99_ms: first.outage_p99_ms,
             false_elections_per_hour: 12.0,
             timing: Some(Timing { heartbeat_ms: 200.0, election_timeout_ms: [1000.0, 2000.0] }),
-        }),
+        }],
         configuration: vec![Configuration {
             system: "etcd".into(),
             lines: vec!["--heartbeat-interval=50".into(), "--election-timeout=150".into()],
@@ -129,5 +133,12 @@ pub(super) fn tuning(count: usize) -> Tuning {
         }],
     });
     let checks = vec![Check { seed: 8, source: Source::Real, measured: 431.0, met: true }];
-    Tuning { recommendation, default: count.checked_sub(1), settings, checks, ..bare() }
+    Tuning {
+        recommendation,
+        default: count.checked_sub(1),
+        current: count.checked_sub(1),
+        settings,
+        checks,
+        ..bare()
+    }
 }

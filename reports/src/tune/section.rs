@@ -1,4 +1,4 @@
-//! Further results of a tuning, such as the measurements behind it. Each has the same parts on the terminal, in Markdown and on the page.
+//! Further results of a tuning, such as the measurements behind it. Each has the same parts in Markdown and on the page.
 
 use maud::{Markup, html};
 use serde::Serializer;
@@ -8,7 +8,7 @@ use crate::page::markdown::{self, cell};
 use crate::page::{figures, picture, prose};
 use crate::plot::{Chart, draw_chart};
 
-/// The title of the section that stands before the recommendation. It has only paragraphs.
+/// The title of the section that stands beside the recommendation. It has only paragraphs.
 pub const DIAGNOSIS: &str = "Diagnosis";
 
 /// One further result.
@@ -20,6 +20,8 @@ pub struct Section {
     pub table: Vec<Vec<String>>,
     /// What follows the table, a few sentences each.
     pub paragraphs: Vec<String>,
+    /// Whether the terminal shows its table too.
+    pub is_brief: bool,
     /// Only the page shows these.
     pub charts: Vec<Chart>,
     /// Its key in `tune.json`.

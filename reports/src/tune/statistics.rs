@@ -7,9 +7,10 @@ pub use crate::measure::quantile;
 impl Spread {
     /// Percentiles of these durations; `None` without any.
     pub fn of(mut values: Vec<f64>) -> Option<Spread> {
-        values.sort_by(f64::total_cmp);
+        values.sort_unstable_by(f64::total_cmp);
         Some(Spread {
             p50: quantile(&values, 0.5)?,
+            p50_interval: quantile_interval(&values, 0.5),
             p99: quantile(&values, 0.99)?,
             p99_interval: quantile_interval(&values, 0.99),
             max: *values.last()?,

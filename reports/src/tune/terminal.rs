@@ -1,4 +1,4 @@
-//! The summary on the terminal: the recommendation with the lines to configure, then one row for each setting.
+//! The answer on the terminal, on one screen: the recommendation with its cost and its lines, then one row for each setting.
 
 use super::{Tuning, labels, section};
 use crate::terminal::{Screen, paint, push_table};
@@ -9,56 +9,47 @@ const GOOD: &str = "1;32";
 const UNSURE: &str = "1;33";
 /// Lines are not broken below this width.
 const WIDTH_MIN: usize = 40;
+/// Longer lines are hard to read.
+const WIDTH_MAX: usize = 100;
+/// Only the page has the further paragraphs of the diagnosis.
+const PARAGRAPHS_MAX: usize = 3;
 
 /// The summary, with colours only if the screen shows them. Ends with a line feed.
 pub fn terminal(tuning: &Tuning, screen: Screen) -> String {
-    let mut out = Output { text: String::new(), screen };
+    // A file or a log has no width.
+    let width = if screen.color { screen.width.clamp(WIDTH_MIN, WIDTH_MAX) } else { WIDTH_MAX };
+    let mut out = Output { text: String::new(), screen: Screen { width, ..screen } };
     let heading = format!("{} · {} nodes · {}", tuning.system, tuning.nodes, tuning.network.description);
     out.painted(&heading, BOLD);
     out.blank();
+    let best = tuning.recommendation.as_ref();
+    match best {
+        Some(best) => out.painted(&format!("recommended: {}", labels::timing(&best.timing)), GOOD),
+        None => out.painted("no recommendation", UNSURE),
+    }
+    out.wrapped("  ", tuning.unmet.as_deref().unwrap_or_default());
     let (diagnosis, sections) = section::split(&tuning.sections);
-    if !diagnosis.is_empty() {
-        out.painted("diagnosis", BOLD);
-        diagnosis.iter().for_each(|paragraph| out.wrapped("  - ", paragraph));
-        out.blank();
+    diagnosis.iter().take(PARAGRAPHS_MAX).for_each(|paragraph| out.wrapped("  ", paragraph));
+    if diagnosis.len() > PARAGRAPHS_MAX {
+        out.wrapped("  ", "The report has further findings.");
     }
-    match &tuning.recommendation {
-        Some(recommendation) => {
-            out.painted(&format!("recommended: {}", labels::timing(&recommendation.timing)), GOOD);
-            out.wrapped("  ", &labels::outcome(recommendation));
-            out.wrapped("  ", &recommendation.reason);
-            out.wrapped("  ", &labels::default(tuning).unwrap_or_default());
-            out.wrapped("  ", &labels::longer_stalls(recommendation).unwrap_or_default());
-            out.wrapped("  ", &labels::checks(tuning).unwrap_or_default());
-            // Of the other systems, only those that can have this timing are worth a place here. Who has named a system needs none.
-            let shown = if tuning.system == "rafture" { usize::MAX } else { 1 };
-            let all = recommendation.configuration.iter().enumerate().take(shown);
-            for (_, configuration) in all.filter(|(number, one)| *number == 0 || !one.lines.is_empty()) {
-                out.blank();
-                out.exact("  ", &format!("{}:", configuration.system));
-                configuration.lines.iter().for_each(|line| out.exact("    ", line));
-                out.wrapped("    ", configuration.note.as_deref().unwrap_or_default());
-            }
-        }
-        None => {
-            out.painted("no recommendation", UNSURE);
-            out.wrapped("  ", tuning.unmet.as_deref().unwrap_or_default());
+    if let Some((best, index)) = best.zip(tuning.recommended()) {
+        let sentences = Vec::from_iter(labels::assumption(best).into_iter().chain(labels::checks(tuning)));
+        out.wrapped("  ", &sentences.join(" "));
+        out.table(&labels::outcome(tuning, &tuning.settings[index]));
+        if let Some(own) = best.configuration.first() {
+            out.blank();
+            own.lines.iter().for_each(|line| out.exact("  ", line));
+            out.wrapped("  ", own.note.as_deref().unwrap_or_default());
         }
     }
+    out.table(&labels::table(tuning));
+    sections
+        .iter()
+        .filter(|section| section.is_brief && section.table.len() > 1)
+        .for_each(|section| out.table(&section.table));
     out.blank();
-    push_table(&mut out.text, &labels::table(tuning), screen.color);
-    out.blank();
-    for section in sections {
-        out.painted(&section.title, BOLD);
-        push_table(&mut out.text, &section.table, screen.color);
-        section.paragraphs.iter().for_each(|paragraph| out.wrapped("  ", paragraph));
-        out.blank();
-    }
-    for (setting, name) in tuning.settings.iter().zip(labels::names(&tuning.settings)) {
-        setting.warnings.iter().for_each(|warning| out.wrapped("warning: ", &format!("{name}: {warning}")));
-    }
-    tuning.warnings.iter().for_each(|warning| out.wrapped("warning: ", warning));
-    out.exact("repeat: ", &tuning.command);
+    labels::warnings(tuning).for_each(|warning| out.wrapped("warning: ", warning));
     out.text
 }
 
@@ -72,13 +63,18 @@ impl Output {
         self.text.push('\n');
     }
 
+    fn table(&mut self, rows: &[Vec<String>]) {
+        self.blank();
+        push_table(&mut self.text, rows, self.screen.color);
+    }
+
     /// A line that the user may copy; it is never broken.
     fn exact(&mut self, indent: &str, line: &str) {
         self.text += &format!("{indent}{}\n", one_line(line));
     }
 
     fn painted(&mut self, text: &str, style: &str) {
-        for line in broken(&one_line(text), self.screen.width.max(WIDTH_MIN)) {
+        for line in broken(&one_line(text), self.screen.width) {
             self.text += &paint(&line, style, self.screen.color);
             self.blank();
         }
@@ -87,7 +83,7 @@ impl Output {
     /// Text that begins with `first`; further lines are indented equally. Empty text gives no line.
     fn wrapped(&mut self, first: &str, text: &str) {
         let margin = first.chars().count();
-        let lines = broken(&one_line(text), self.screen.width.max(WIDTH_MIN) - margin);
+        let lines = broken(&one_line(text), self.screen.width - margin);
         for (number, line) in lines.iter().enumerate() {
             let begin = if number == 0 { first } else { "" };
             self.text += &format!("{begin:margin$}{line}\n");

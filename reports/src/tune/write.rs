@@ -9,8 +9,7 @@ use std::path::Path;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
-use super::{Section, Source, Timing, Trial, Tuning, markdown, page, plot, section, trials};
-use crate::page::markdown::cell;
+use super::{Source, Timing, Trial, Tuning, markdown, page, plot, trials};
 use crate::store::{RunFolder, StoreError};
 use crate::write::ReportError;
 
@@ -30,13 +29,7 @@ pub fn write(folder: &Path, tuning: &Tuning, all: &[Trial]) -> Result<(), Report
     let report = page::html(tuning, &plots, has_simulated);
     write_data(&folder, tuning, all)?;
     crate::plot::write(&folder, &plots, &plot::NAMES)?;
-    let (diagnosis, sections) = section::split(&tuning.sections);
-    let parts = diagnosis
-        .iter()
-        .map(|paragraph| format!("{}\n\n", cell(paragraph)))
-        .chain([markdown::summary(tuning)]);
-    let summary: String = parts.chain(sections.iter().map(Section::markdown)).collect();
-    folder.write_atomic("summary.md", summary.as_bytes())?;
+    folder.write_atomic("summary.md", markdown::summary(tuning).as_bytes())?;
     folder.write_atomic("report.html", report.as_bytes())?;
     Ok(())
 }

@@ -14,7 +14,7 @@ use crate::page::Column::{Number, Text};
 use crate::page::table;
 use crate::store::{TUNINGS, subfolders};
 use crate::tune::{Check, NetworkFacts, RECORD, Recommendation, heartbeat, timeout};
-use crate::wording::{self, measured_frequency};
+use crate::wording::{self, frequency};
 
 /// A tuning in the list. It has no record if it is still active or damaged.
 struct Listed {
@@ -111,7 +111,7 @@ fn cells(record: &Summary) -> Markup {
             }
         }
         td.number { (wording::duration_or_dash(advice.map(|advice| advice.outage_p99_ms))) }
-        td.number { (advice.map_or("–".to_owned(), |advice| measured_frequency(advice.false_elections_per_hour))) }
+        td.number { (advice.map_or("–".to_owned(), |advice| frequency(advice.false_elections_per_hour))) }
         td.number { @if record.checks.is_empty() { "–" } @else { (met) " of " (record.checks.len()) } }
     }
 }

@@ -72,6 +72,19 @@ impl Delay {
     }
 }
 
+impl LinkSpec {
+    /// An upper bound for the share of packets that are late by more than `ns`, if one is sent in each `interval`.
+    pub(super) fn share_later_than(self, ns: f64, interval: f64) -> f64 {
+        // Within this time, a later packet shows a gap and the lost one is sent again, unless one of the two is lost.
+        let repair = interval + 2.5 * self.delay.mean_ns() as f64;
+        let bound = |repairs: i32| {
+            let rest = ns - f64::from(repairs) * repair;
+            self.loss * (2.0 * self.loss).powi(repairs) + (-rest / (self.delay.tail_ns as f64).max(1.0)).exp()
+        };
+        (0..=(ns / repair).min(50.0) as i32).map(bound).fold(1.0, f64::min)
+    }
+}
+
 pub(super) fn exponential(random: &mut ChaCha8Rng, mean: f64) -> f64 {
     // 1 - u is never 0.
     -mean * (1.0 - random.random::<f64>()).ln()

@@ -2,11 +2,11 @@
 //!
 //! The Raft core is the one of the node, on virtual time. This file has the inputs and results. `settled` is a cluster with a leader, where every
 //! trial starts; `world` delivers messages and runs timers; `link` models packet loss; `stalls` counts false elections;
-//! `distribution` has measured durations; `hashicorp` has the election of that library; `closed_form` is a formula to compare with.
+//! `distribution` has measured durations; `libraries` has the elections of hashicorp/raft and etcd; `closed_form` is a formula to compare with.
 
 pub mod closed_form;
 mod distribution;
-mod hashicorp;
+mod libraries;
 mod link;
 mod settled;
 mod stalls;
@@ -54,8 +54,17 @@ pub struct Conditions {
     pub round_trips: Option<Distribution>,
     /// A leader steps down if no majority has answered it for this many nanoseconds.
     pub lease_ns: Option<u64>,
-    /// After a failure, the nodes elect as those of hashicorp/raft do.
-    pub elects_like_hashicorp: bool,
+    /// After a failure, the nodes elect as those of this library do.
+    pub library: Option<Library>,
+}
+
+/// A library whose election has a model of its own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Library {
+    /// hashicorp/raft.
+    Hashicorp,
+    /// etcd-io/raft.
+    Etcd,
 }
 
 impl Conditions {
@@ -125,6 +134,18 @@ impl Setup {
     /// Number of nodes.
     pub fn nodes(&self) -> usize {
         self.timeouts_ns.len()
+    }
+
+    /// An estimate from above for the false elections per hour that jitter and loss cause. A simulation needs seconds to show one a day.
+    pub fn network_elections_max(&self) -> f64 {
+        let (heartbeat, followers) = (self.heartbeat_ns as f64, (self.nodes() - 1) as f64);
+        let shortest = self.timeouts_ns.iter().map(|(low, _)| *low).min().unwrap_or(0) as f64;
+        let late = |link: &LinkSpec| link.share_later_than(shortest - heartbeat, heartbeat);
+        // The heartbeat or its answer can be late.
+        let one = 2.0 * followers * self.links.iter().flatten().map(late).fold(0.0, f64::max);
+        // With PreVote, a second follower must miss the leader at the same time.
+        let share = if self.pre_vote { one.min(one * one * shortest / heartbeat) } else { one };
+        share * 3.6e12 / heartbeat
     }
 
     /// Mean round trip between two nodes, in nanoseconds.

@@ -7,7 +7,7 @@ use rafture_node::raft::{Config, Configuration, Input, Limits, Output, Raft, Rec
 use rafture_node::rules::Rules;
 
 use super::world::{Node, World, index};
-use super::{Conditions, Failover, LeaderFault, Setup, hashicorp};
+use super::{Conditions, Failover, LeaderFault, Setup, libraries};
 
 /// Some ranges split votes forever, so a trial has at most this many events.
 const EVENTS_MAX: u64 = 5_000_000;
@@ -25,7 +25,7 @@ impl<'a> Settled<'a> {
     /// Elects the first node.
     pub fn new(setup: &'a Setup) -> Settled<'a> {
         static NONE: Conditions =
-            Conditions { syncs: None, round_trips: None, lease_ns: None, elects_like_hashicorp: false };
+            Conditions { syncs: None, round_trips: None, lease_ns: None, library: None };
         Settled::with(setup, &NONE)
     }
 
@@ -59,8 +59,8 @@ pub struct Arena<'a> {
 impl Arena<'_> {
     /// The leader fails at a random moment between two heartbeats. `None` if it was replaced before, because the cluster is not stable.
     pub fn fail(&mut self, failure: LeaderFault, seed: u64) -> Option<Failover> {
-        if self.settled.conditions.elects_like_hashicorp {
-            let (trial, winner) = hashicorp::fail(self.settled.setup, self.settled.conditions, seed);
+        if let Some(library) = self.settled.conditions.library {
+            let (trial, winner) = libraries::fail(self.settled.setup, self.settled.conditions, library, seed);
             self.world.seen.leader = winner;
             return Some(trial);
         }

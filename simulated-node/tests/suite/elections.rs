@@ -141,3 +141,18 @@ fn there_are_no_false_elections_unless_the_network_is_very_bad() {
     }
     assert!(Settled::new(&setup).arena().quiet(hour / 60, 1) > 0);
 }
+
+/// The estimate replaces the simulation where it is tiny. So it must be too high where a simulation can tell.
+#[test]
+fn jitter_and_loss_cause_no_more_elections_than_estimated() {
+    for (nodes, pre_vote, tail_ms, loss) in
+        [(3, true, 0, 0.1), (3, false, 0, 0.03), (3, true, 20, 0.0), (5, false, 10, 0.01)]
+    {
+        let link = LinkSpec { delay: Delay { base_ns: MS, tail_ns: tail_ms * MS }, loss };
+        let setup = Setup { pre_vote, ..Setup::uniform(nodes, (100 * MS, 200 * MS), 20 * MS, link) };
+        let elections = Settled::new(&setup).arena().quiet(3_600_000 * MS, 1);
+        let most = setup.network_elections_max();
+        assert!(elections as f64 <= most, "{nodes} {pre_vote} {tail_ms} {loss}: {elections} {most}");
+        assert!(elections > 0 || pre_vote, "{nodes} {tail_ms} {loss}: this case shows nothing");
+    }
+}

@@ -1,4 +1,5 @@
 //! The CSV of a panel of Grafana: a column of times, and one column for each series. Old versions have the columns `Series`, `Time` and `Value`.
+//! A spreadsheet has the same form, but it may lack the times and have notes.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,9 @@ pub(super) struct Table<'a> {
     line: usize,
     headings: Vec<String>,
     /// The column of the times.
-    time: usize,
+    time: Option<usize>,
+    /// The columns that have notes.
+    notes: Vec<usize>,
 }
 
 /// The times and the values of each series, by its heading and its column. A time that cannot be read is NaN.
@@ -36,6 +39,10 @@ fn cells(reader: &mut Reader, line: &str) -> Vec<String> {
             ReadFieldResult::OutputFull | ReadFieldResult::End => return cells,
         }
     }
+}
+
+fn is_gap(cell: &str) -> bool {
+    matches!(cell, "" | "-" | "NaN" | "n/a" | "null" | "undefined")
 }
 
 /// Seconds since 1970. A date such as `01/02/2026` has two meanings, so it has none here.
@@ -67,10 +74,23 @@ impl<'a> Table<'a> {
                 let headings = cells(&mut reader, line);
                 let has_series =
                     headings.iter().filter(|cell| !cell.is_empty()).count() > 1 && !line.starts_with('#');
-                Some((number, headings.iter().position(is_time).filter(|_| has_series)?, headings))
+                let is_word = |cell: &String| cell.starts_with(char::is_alphabetic) && !cell.contains('=');
+                let time = headings.iter().position(is_time);
+                let is_sheet =
+                    headings.iter().all(is_word) && headings.iter().any(|cell| unit(cell).is_some());
+                (has_series && (time.is_some() || is_sheet && number == 1))
+                    .then_some((number, time, headings))
             })?;
-            Some(Table { text, reader, line, headings, time })
+            Some(Table { text, reader, line, headings, time, notes: Vec::new() })
         })
+    }
+
+    /// The column that says which series a row belongs to.
+    fn names(&self) -> Option<usize> {
+        let is_name = |cell: &String| {
+            ["series", "metric", "instance"].iter().any(|name| cell.eq_ignore_ascii_case(name))
+        };
+        self.headings.iter().position(is_name)
     }
 
     /// `value` gets a cell, and the unit of its heading.
@@ -78,9 +98,7 @@ impl<'a> Table<'a> {
         &mut self,
         value: impl Fn(&str, Option<f64>) -> Result<f64, String>,
     ) -> Result<Columns, Problem> {
-        let names = self.headings.iter().position(|cell| {
-            ["series", "metric", "instance"].iter().any(|name| cell.eq_ignore_ascii_case(name))
-        });
+        let names = self.names();
         let units: Vec<_> = self.headings.iter().map(|heading| unit(heading)).collect();
         let mut by_name = BTreeMap::<String, BTreeMap<usize, Vec<(f64, f64)>>>::new();
         for (number, line) in
@@ -90,23 +108,22 @@ impl<'a> Table<'a> {
             if row == self.headings || row.iter().all(String::is_empty) {
                 continue;
             }
-            let has_time =
-                row.get(self.time).is_some_and(|cell| cell.contains(|letter: char| letter.is_ascii_digit()));
+            let has_digit = |cell: &String| cell.contains(|letter: char| letter.is_ascii_digit());
+            let has_time = self.time.is_none_or(|column| row.get(column).is_some_and(has_digit));
             if !has_time || row.iter().skip(units.len()).any(|cell| !cell.is_empty()) {
                 return Err((number, "this row has no time, or more cells than there are headings (hint: export the panel again)".into()));
             }
-            let time = time(&row[self.time]).unwrap_or(f64::NAN);
+            let time = self.time.and_then(|column| time(&row[column])).unwrap_or(f64::NAN);
             let name = names.and_then(|column| row.get(column)).cloned().unwrap_or_default();
             let (named_unit, columns) = (unit(&name), by_name.entry(name).or_default());
             for (column, cell) in row.iter().enumerate() {
-                let is_gap = matches!(cell.as_str(), "" | "-" | "NaN" | "n/a" | "null" | "undefined");
-                let is_padding = is_gap && self.headings.get(column).is_none_or(String::is_empty);
-                if column == self.time || Some(column) == names || is_padding {
+                let is_padding = is_gap(cell) && self.headings.get(column).is_none_or(String::is_empty);
+                if [self.time, names].contains(&Some(column)) || self.notes.contains(&column) || is_padding {
                     continue;
                 }
                 // A series without any value gets its row in the report too.
                 let samples = columns.entry(column).or_default();
-                if !is_gap {
+                if !is_gap(cell) {
                     let value =
                         value(cell, units[column].or(named_unit)).map_err(|problem| (number, problem))?;
                     samples.push((time, value));
@@ -155,22 +172,48 @@ impl<'a> Table<'a> {
     /// For a panel of durations, such as the p99 of each node.
     pub(super) fn readings(mut self, kind: Kind) -> Result<Vec<Reading>, Problem> {
         let rows = text::lines(self.text).filter(|(number, _)| *number > self.line).take(1000);
+        let rows = Vec::from_iter(rows.map(|(_, line)| cells(&mut self.reader, line)));
+        // A column without a unit has notes if its heading says so, or if it has words and no duration.
+        let has_notes = |column: &usize| {
+            let cells = || rows.iter().filter_map(|row| row.get(*column)).filter(|cell| !is_gap(cell));
+            let is_figure = |cell: &String| lists::duration(cell, Some(1e-9), true).is_ok();
+            let heading = self.headings[*column].to_lowercase();
+            let is_named =
+                ["note", "comment", "remark"].iter().any(|name| heading.trim_end_matches('s') == *name);
+            is_named || unit(&heading).is_none() && cells().next().is_some() && !cells().any(is_figure)
+        };
+        let others =
+            (0..self.headings.len()).filter(|column| ![self.time, self.names()].contains(&Some(*column)));
+        let (notes, figures): (Vec<usize>, Vec<usize>) = others.partition(has_notes);
+        // Without any figure, the first cell gets its own error.
+        self.notes = if figures.is_empty() { Vec::new() } else { notes };
         let has_decimal_commas = rows
-            .flat_map(|(_, line)| cells(&mut self.reader, line))
-            .any(|cell| lists::has_decimal_comma(&cell));
+            .iter()
+            .flat_map(|row| figures.iter().filter_map(|column| row.get(*column)))
+            .any(|cell| lists::has_decimal_comma(cell));
+        let panel = "Each row counts as one duration. A panel of quantiles or averages hides the longest ones, so the buckets of the histogram are better.";
+        let left_out = |column: &usize| {
+            format!(
+                "The column `{}` has no durations, and was left out.",
+                text::start(&self.headings[*column])
+            )
+        };
+        let is_smoothed = self.time.is_some();
+        let notes = Vec::from_iter(
+            is_smoothed.then(|| panel.to_owned()).into_iter().chain(self.notes.iter().map(left_out)),
+        );
         let reading = |((heading, _), samples): ((String, usize), Vec<(f64, f64)>)| {
             let (times, rows) = (|| samples.iter().map(|(time, _)| *time), samples.len() as f64);
             let span = times().fold(f64::MIN, f64::max) - times().fold(f64::MAX, f64::min);
             // The first row stands for a step too.
             let seconds = (span > 0.0 && times().all(f64::is_finite)).then(|| span * rows / (rows - 1.0));
             let reading = Reading::of_values(kind, samples.iter().map(|(_, seconds)| *seconds));
-            let note = "Each row counts as one duration. A panel of quantiles or averages hides the longest ones, so the buckets of the histogram are better.";
             Reading {
                 node: heading,
                 seconds,
                 is_timed: seconds.is_some(),
-                is_smoothed: true,
-                notes: vec![note.into()],
+                is_smoothed,
+                notes: notes.clone(),
                 ..reading
             }
         };

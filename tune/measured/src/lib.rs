@@ -338,13 +338,6 @@ impl Measurements {
         self.stall_leader() && self.syncs.open().is_some() || self.round_trips.open().is_some()
     }
 
-    /// The longest duration that can cause an election, in milliseconds.
-    pub fn longest_ms(&self) -> f64 {
-        let Model { syncs, spikes, .. } = &self.models[0];
-        let all = syncs.iter().filter(|_| self.stall_leader()).chain(spikes);
-        all.map(|durations| durations.exceeded_by(0.0) / 1e6).fold(0.0, f64::max)
-    }
-
     /// The estimated longest sync of the files that can miss a stall with this rate. Of an event that happens three times on average, one
     /// of twenty measurements has none.
     pub fn longest_unproven_ms(&self, per_hour: f64) -> f64 {

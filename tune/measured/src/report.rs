@@ -19,14 +19,6 @@ const ROWS_MAX: usize = 60;
 /// More points of a line cannot be told apart.
 const POINTS_MAX: usize = 300;
 
-/// What the advice would be if the durations in an open bucket were longer.
-pub struct Longer {
-    /// The false elections per hour of the recommended setting.
-    pub per_hour: f64,
-    /// The setting that the longer durations lead to.
-    pub recommended: Option<Timing>,
-}
-
 /// One row for each disk, link and counter; and the same for the JSON record.
 pub fn readings(measurements: &Measurements) -> (Section, Value) {
     let all = &measurements.readings;
@@ -73,12 +65,9 @@ pub fn readings(measurements: &Measurements) -> (Section, Value) {
 }
 
 /// The section, and the same for the JSON record. `current` is the setting with which the cluster ran.
-pub fn report(
-    measurements: &Measurements,
-    current: Option<&Setting>,
-    advice: Option<(&Timing, Longer)>,
-) -> (Section, Value) {
-    let mut section = Section { title: "Measurements of all nodes together".into(), ..Section::default() };
+pub fn report(measurements: &Measurements, current: Option<&Setting>) -> (Section, Value) {
+    let mut section =
+        Section { title: "Measurements of all nodes together".into(), is_brief: true, ..Section::default() };
     section
         .table
         .push(["", "count"].into_iter().chain(QUANTILES.map(|(name, _)| name)).map(str::to_owned).collect());
@@ -122,19 +111,6 @@ pub fn report(
         is_log: [true; 2],
         lines,
     });
-    if let Some((timing, Longer { per_hour, recommended })) = advice {
-        let then = match &recommended {
-            Some(other) if other == timing => "The recommendation stays the same.".into(),
-            Some(other) => format!("The recommendation is then {}.", timing_label(other)),
-            None => "Then no setting meets the target.".into(),
-        };
-        let rate = if per_hour > 0.0 { format!("about {}", frequency(per_hour)) } else { "none".into() };
-        section.paragraphs.push(format!("If the longest ones took up to ten times as long, the false elections of the recommended setting are: {rate}. {then}"));
-        record["longer_open_bucket"] = json!({ "false_elections_per_hour": per_hour, "timing": recommended });
-    }
-    section.paragraphs.push(
-        "The model was compared with etcd and Consul on disks that stall. Real outages were longer than predicted, and much longer if stalls were frequent (see benches/tuning-accuracy.md).".into(),
-    );
     if let Some((setting, (count, seconds))) = current.zip(measurements.leader_changes()) {
         let predicted = setting.false_elections_per_hour * seconds / 3600.0;
         section.paragraphs.push(comparison(&setting.timing, predicted, count));

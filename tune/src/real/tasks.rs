@@ -1,4 +1,4 @@
-//! Divides the trials of all settings into tasks of about a minute, each with its own cluster, and combines their results.
+//! Divides the trials of all settings into short tasks, each with its own cluster, and combines their results.
 
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::parallel::{self, Halt};
 use crate::timing::system_timing;
 
-const TASK_TIME: Duration = Duration::from_secs(60);
+const TASK_TIME: Duration = Duration::from_secs(40);
 /// What a trial takes besides election timeouts.
 const TRIAL_TIME: Duration = Duration::from_millis(100);
 /// If one of a hundred sleeping threads wakes up later than this share of the shortest timeout, the results are not reliable.

@@ -19,8 +19,11 @@ use super::write_probe::WriteProbe;
 use super::writers::Writers;
 use crate::error::Error;
 
-/// How often logs are read and a write is started.
-const STEP: Duration = Duration::from_millis(1);
+/// Logs are read so often in the shortest election timeout, within these limits. Each time, a write is started.
+const STEPS_PER_TIMEOUT: u32 = 200;
+const STEP: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(10));
+/// Nodes that do not claim to lead get a write in one of so many steps. More would queue up there, and delay the election.
+const STEPS_PER_GUESS: u64 = 10;
 /// An invalid trial is repeated this often.
 const ATTEMPTS_MAX: u64 = 10;
 
@@ -146,12 +149,12 @@ impl<'c> Trials<'c> {
         let at_ns = if self.short_logs > 0 { moment_ns } else { injected_ns };
         let failed = Failed { leadership, at_ns };
         let deadline = Instant::now() + self.cluster.timeout();
-        let delay = self.cluster.timing.election_timeout.1;
+        let (shortest, delay) = self.cluster.timing.election_timeout;
         let Trials { cluster, writes, .. } = self;
         let TestCluster { system, nodes, logs, .. } = &mut **cluster;
         let proof = failure::network_has_failed(nodes, failure, leadership.leader, delay);
         let watching = async {
-            let mut ticks = interval(STEP);
+            let mut ticks = interval((shortest / STEPS_PER_TIMEOUT).clamp(STEP.0, STEP.1));
             ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
             let mut outcome = Failover::default();
             for step in 0.. {
@@ -178,14 +181,14 @@ impl<'c> Trials<'c> {
     }
 }
 
-/// Starts a write at the node that claims to lead. Every second time it also starts one at another node in turn, so that the result does not
+/// Starts a write at the node that claims to lead. Now and then it also starts one at another node in turn, so that the result does not
 /// depend on logs alone. The failed leader gets no writes.
 fn start_writes(writes: &mut WriteProbe, step: u64, leader: Option<usize>, (failed, count): (usize, usize)) {
     if let Some(leader) = leader.filter(|&leader| leader != failed) {
         writes.start(leader);
     }
-    if step.is_multiple_of(2) {
-        let turn = (step / 2) as usize % (count - 1);
+    if step.is_multiple_of(STEPS_PER_GUESS) {
+        let turn = (step / STEPS_PER_GUESS) as usize % (count - 1);
         writes.start((failed + 1 + turn) % count);
     }
 }

@@ -32,22 +32,27 @@ pub struct TimingLimits {
     pub shortest: (Duration, Duration),
     /// Its leader steps down if no majority has answered for this share of the shortest timeout.
     pub lease_share: Option<f64>,
-    /// It is built on hashicorp/raft, whose elections take longer than those of other libraries.
-    pub elects_like_hashicorp: bool,
+    /// The library that it is built on.
+    pub election: Option<Election>,
+    /// How long a new leader needs before it serves clients.
+    pub takeover: Duration,
     /// Whether it uses PreVote.
     pub pre_vote: bool,
 }
 
-/// The configuration of systems that this suite cannot run: name and result.
-pub fn others(timing: &Timing) -> Vec<(&'static str, Result<TimingConfig, String>)> {
-    others_with_reply(timing, Duration::ZERO)
+/// A library whose election has a model of its own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Election {
+    /// hashicorp/raft.
+    Hashicorp,
+    /// etcd-io/raft.
+    Etcd,
 }
 
-/// The same where a follower can take `reply` to answer an append. A timing with which a system cannot work there is raised.
-pub fn others_with_reply(
-    timing: &Timing,
-    reply: Duration,
-) -> Vec<(&'static str, Result<TimingConfig, String>)> {
+/// The configuration of systems that this suite cannot run: name and result.
+/// A follower can take `reply` to answer an append. A timing with which a system cannot work there is raised.
+pub fn others(timing: &Timing, reply: Duration) -> Vec<(&'static str, Result<TimingConfig, String>)> {
     // The lease of hashicorp/raft is half a timeout, and a heartbeat takes a fifth. The rest must hold two replies.
     let with_lease = timing.election_timeout.0.max(7 * reply);
     vec![
@@ -82,7 +87,7 @@ fn vault(shortest: Duration) -> Result<TimingConfig, String> {
     let multiplier = shortest.as_secs_f64().ceil() as u64;
     let timeout = Duration::from_secs(multiplier);
     let effective = Timing { election_timeout: (timeout, 3 * timeout), heartbeat: timeout / 5 };
-    let note = "The line belongs into the block `storage \"raft\"`. After the election, Vault needs more time to become active.";
+    let note = "The line belongs into the block `storage \"raft\"`.";
     Ok(TimingConfig {
         lines: vec![format!("performance_multiplier = {multiplier}")],
         note: Some(note.into()),
@@ -230,7 +235,7 @@ mod tests {
     #[test]
     fn others_are_raised_until_they_work_on_the_network() {
         let all = |requested: Timing, reply_ms| -> Vec<TimingConfig> {
-            others_with_reply(&requested, Duration::from_millis(reply_ms))
+            others(&requested, Duration::from_millis(reply_ms))
                 .into_iter()
                 .filter_map(|(_, config)| config.ok())
                 .collect()

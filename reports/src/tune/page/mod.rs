@@ -27,10 +27,9 @@ pub(super) fn html(tuning: &Tuning, plots: &[Plot], has_simulated: bool) -> Stri
     let pictures = Pictures::of(plots);
     let (diagnosis, sections) = super::section::split(&tuning.sections);
     let main = html! {
-        (recommendation::diagnosis(diagnosis))
-        (recommendation::section(tuning))
+        (recommendation::section(tuning, diagnosis, &pictures))
+        (settings::section(tuning))
         @for section in sections { (section.html()) }
-        (settings::section(tuning, &pictures))
         (election::section(tuning, &pictures))
         (settings::steady(tuning))
         (what_was_run(tuning, has_simulated))

@@ -1,76 +1,68 @@
-//! The top of the page: the recommended setting with its results and the lines to configure, or why there is none.
+//! The top of the page: the recommended setting or why there is none, the plot of all settings, and the lines to configure.
 
 use maud::{Markup, html};
 
-use super::folded;
+use super::{Pictures, folded};
 use crate::page::Column::{Number, Text};
-use crate::page::prose;
-use crate::tune::labels;
-use crate::tune::{Configuration, DIAGNOSIS, Recommendation, Setting, Tuning};
-use crate::wording::duration;
+use crate::page::{figures, prose};
+use crate::tune::{Configuration, Recommendation, Tuning, labels};
+use crate::wording::{duration, frequency};
 
-pub(super) fn diagnosis(paragraphs: &[String]) -> Markup {
+pub(super) fn section(tuning: &Tuning, diagnosis: &[String], pictures: &Pictures<'_>) -> Markup {
+    let best = tuning.recommendation.as_ref();
     html! {
-        @if !paragraphs.is_empty() {
-            section.diagnosis aria-label=(DIAGNOSIS) {
-                p.eyebrow { (DIAGNOSIS) }
-                ul.lead { @for paragraph in paragraphs { li { (prose(paragraph)) } } }
+        header.valid[best.is_some()].invalid[best.is_none()] {
+            p.eyebrow {
+                "Election timeouts of " (tuning.system) " · " (tuning.nodes) " nodes · " (tuning.network.description)
             }
+            @match best {
+                Some(best) => h1 {
+                    "Election timeout " (labels::timeout(&best.timing)) " "
+                    span { "heartbeat " (labels::heartbeat(&best.timing)) }
+                },
+                None => h1 { "No recommendation " span { "no setting meets the target" } },
+            }
+            @for sentences in tuning.unmet.iter().chain(diagnosis.first()) { p.why { (prose(sentences)) } }
         }
-    }
-}
-
-pub(super) fn section(tuning: &Tuning) -> Markup {
-    html! {
-        @match &tuning.recommendation {
-            Some(recommendation) => (recommended(tuning, recommendation)),
-            None => {
-                header.vacuous {
-                    (eyebrow(tuning))
-                    h1 { "No recommendation " span { "no setting meets the target" } }
-                    p.why { (prose(tuning.unmet.as_deref().unwrap_or_default())) }
-                    (target(tuning))
+        (pictures.show("frontier"))
+        @for finding in diagnosis.iter().skip(1) { p.lead { (prose(finding)) } }
+        @for warning in labels::warnings(tuning) { p.warning role="note" { (prose(warning)) } }
+        @if let Some((best, index)) = best.zip(tuning.recommended()) {
+            section {
+                h2 { "What it gives" }
+                p { (prose(&best.reason)) }
+                (figures("Outages and false elections", &labels::outcome(tuning, &tuning.settings[index])))
+                (checks(tuning))
+                h2 { "Configuration" }
+                @if let Some(own) = best.configuration.first() { div.advice { (lines(0, own)) } }
+                @if best.configuration.len() > 1 {
+                    details {
+                        summary { "For other systems" }
+                        div.advice { @for (number, other) in best.configuration.iter().enumerate().skip(1) { (lines(number, other)) } }
+                    }
                 }
+                (what_if(best))
             }
         }
-        @for warning in &tuning.warnings { p.warning role="note" { (prose(warning)) } }
         (terms())
     }
 }
 
-fn eyebrow(tuning: &Tuning) -> Markup {
-    html! {
-        p.eyebrow {
-            "Election timeouts of " (tuning.system) " · " (tuning.nodes) " nodes · " (tuning.network.description)
-        }
-    }
-}
-
-fn target(tuning: &Tuning) -> Markup {
-    html! { p.note { "Target: " (labels::target(tuning.target)) "." } }
-}
-
-fn recommended(tuning: &Tuning, recommendation: &Recommendation) -> Markup {
-    html! {
-        header.valid {
-            (eyebrow(tuning))
-            h1 {
-                "Election timeout " (labels::timeout(&recommendation.timing)) " "
-                span { "heartbeat " (labels::heartbeat(&recommendation.timing)) }
+fn what_if(best: &Recommendation) -> Markup {
+    let columns = [Text("if"), Number("p99 outage"), Number("false elections"), Text("advice")];
+    let rows = html! {
+        @for one in &best.what_if {
+            tr {
+                td { (prose(&one.condition)) } td.number { (duration(one.outage_p99_ms)) }
+                td.number { (frequency(one.false_elections_per_hour)) } td { (labels::other_advice(best, one)) }
             }
-            p.why { (prose(&recommendation.reason)) }
-            (target(tuning))
         }
-        section aria-label="results and configuration" {
-            (results(tuning, recommendation))
-            @if let Some(sentences) = labels::longer_stalls(recommendation) { p.lead { (prose(&sentences)) } }
-            (checks(tuning))
-            h2 { "Configuration" }
-            div.advice {
-                @for (number, configuration) in recommendation.configuration.iter().enumerate() {
-                    @if number == 0 || !configuration.lines.is_empty() { (lines(number, configuration)) }
-                }
-            }
+    };
+    html! {
+        @if !best.what_if.is_empty() {
+            h2 { "What it depends on" }
+            p { "Each row simulates the recommended setting with one input that is worse than assumed." }
+            (crate::page::table("The recommended setting with worse inputs", &columns, &rows))
         }
     }
 }
@@ -99,43 +91,6 @@ fn unbroken(text: &str) -> Markup {
         @for part in text.split_inclusive(is_gap) {
             @let word = part.trim_end_matches(is_gap);
             span.whole { (word) } (part[word.len()..])
-        }
-    }
-}
-
-fn results(tuning: &Tuning, recommendation: &Recommendation) -> Markup {
-    let setting = tuning.settings.get(recommendation.setting);
-    let p99 = setting.map(Setting::outage_p99_interval).filter(|ends| *ends != [None, None]);
-    let rate = setting.and_then(|setting| setting.false_elections_per_hour_interval);
-    let default = tuning.other_default();
-    let beside = |value: fn(&Setting) -> String| {
-        html! { @if let Some(default) = default { small { "default: " (value(default)) } } }
-    };
-    html! {
-        dl.bill {
-            div {
-                dt { "Outage, median" }
-                dd { (duration(recommendation.outage_p50_ms)) (beside(|default| duration(default.outage_p50_ms))) }
-            }
-            div {
-                dt { "Outage, p99" }
-                dd {
-                    (duration(recommendation.outage_p99_ms))
-                    @if let Some(ends) = p99 { small { "95 % confidence: " (labels::interval(ends)) } }
-                    (beside(|default| duration(default.outage_p99_ms)))
-                }
-            }
-            div {
-                dt { "False elections" }
-                dd {
-                    (labels::about(recommendation.false_elections_per_hour))
-                    @if let Some(ends) = rate { small { "95 % confidence: " (labels::frequency_interval(ends)) } }
-                    (beside(|default| labels::about(default.false_elections_per_hour)))
-                }
-            }
-        }
-        @if let Some(default) = default {
-            p.note { "The default of " (tuning.system) " is " (labels::timing(&default.timing)) "." }
         }
     }
 }

@@ -1,21 +1,20 @@
-//! All settings, as a plot and as a table, and the time without failures.
+//! The table of all settings, and the time without failures.
 
 use maud::{Markup, html};
 
-use super::{Pictures, folded};
+use super::folded;
 use crate::page::Column::{Number, Text};
 use crate::page::{self, prose};
 use crate::tune::labels::{self, frequency_interval, percent};
 use crate::tune::{Elections, Setting, Source, Steady, Tuning};
 use crate::wording::{duration_or_dash, grouped, measured_frequency};
 
-pub(super) fn section(tuning: &Tuning, pictures: &Pictures<'_>) -> Markup {
+pub(super) fn section(tuning: &Tuning) -> Markup {
     html! {
         @if !tuning.settings.is_empty() {
             section {
                 h2 { "All settings" }
                 p { "Short timeouts end an outage sooner. Long timeouts avoid elections when heartbeats are late." }
-                (pictures.show("frontier"))
                 (table(tuning))
                 (warnings(tuning))
             }
@@ -39,32 +38,21 @@ fn table(tuning: &Tuning) -> Markup {
         html! { @for time in times { td.number { (time) } } td.number { (split.map_or("–".to_owned(), percent)) } }
     };
     let rows = html! {
-        @for (index, (setting, is_dominated)) in tuning.settings.iter().zip(tuning.dominated()).enumerate() {
-            @let is_recommended = tuning.recommended() == Some(index);
-            tr.marked[is_recommended] {
+        @for index in tuning.ascending() {
+            @let setting = &tuning.settings[index];
+            tr.marked[tuning.recommended() == Some(index)] {
                 th scope="row" { (labels::timeout(&setting.timing)) } td.number { (labels::heartbeat(&setting.timing)) }
                 @for source in &sources { (outage(setting, *source)) }
                 td.number {
                     (labels::false_elections(setting))
-                    @if let Some(ends) = setting.false_elections_per_hour_interval { small { (frequency_interval(ends)) } }
+                    @let ends = setting.false_elections_per_hour_interval.map(frequency_interval);
+                    @if let Some(ends) = ends.filter(|ends| *ends != labels::false_elections(setting)) { small { (ends) } }
                 }
-                td { (note(setting, is_recommended, is_dominated)) @if tuning.default == Some(index) { small { "default" } } }
+                td { (labels::marks(tuning, index)) @if !setting.warnings.is_empty() { small { "⚠ see the warnings" } } }
             }
         }
     };
     page::table("All settings", &columns, &rows)
-}
-
-fn note(setting: &Setting, is_recommended: bool, is_dominated: bool) -> Markup {
-    html! {
-        @if is_recommended { "recommended" }
-        @else if is_dominated { span.places { "another setting is better" } }
-        @match setting.warnings.len() {
-            0 => "",
-            1 => small { "⚠ 1 warning" },
-            many => small { "⚠ " (many) " warnings" },
-        }
-    }
 }
 
 fn warnings(tuning: &Tuning) -> Markup {
@@ -119,7 +107,6 @@ fn time(steady: &Steady) -> String {
         (Source::Real, hours) if hours < 0.1 => format!("{:.0} s", hours * 3_600.0),
         (_, hours) if hours < 48.0 => format!("{hours:.1} h"),
         (_, hours) if hours < 8_766.0 => format!("{} days", grouped((hours / 24.0) as u64)),
-        (_, hours) if hours < 8.766e9 => format!("{} years", grouped((hours / 8_766.0) as u64)),
-        _ => "over 1,000,000 years".to_owned(),
+        _ => "over a year".to_owned(),
     }
 }

@@ -1,8 +1,6 @@
 //! How long elections take: cumulative distributions, as in Figure 16 of the Raft paper. Each setting has a panel, with a colour for each
 //! kind of failure.
 
-use rafture_checker::sorting::SharedSort;
-
 use super::samples::{self, Samples};
 use crate::plot::axis::{Axis, Unit};
 use crate::plot::legend::{Entry, Look};
@@ -12,7 +10,7 @@ use crate::plot::scene::Scene;
 use crate::tune::statistics::quantile;
 use crate::tune::{FailureKind, Source, Trial, Tuning, labels};
 
-/// More panels are unreadable. The recommended setting and those that no other dominates come first.
+/// More panels are unreadable. The recommended setting always has one.
 const PANELS_MAX: usize = 24;
 
 pub(super) fn plots(tuning: &Tuning, trials: &[Trial]) -> Vec<(&'static str, String, Scene)> {
@@ -41,14 +39,12 @@ pub(super) fn plots(tuning: &Tuning, trials: &[Trial]) -> Vec<(&'static str, Str
     plots.into_iter().filter_map(plot).collect()
 }
 
-/// The settings that get a panel, in the order of the arguments.
+/// The settings that get a panel, from the shortest timeout on.
 fn shown(tuning: &Tuning) -> Vec<usize> {
-    let dominated = tuning.dominated();
-    let mut shown: Vec<usize> = (0..tuning.settings.len()).collect();
-    shown.order_by_key(|&setting| (tuning.recommended() != Some(setting), dominated[setting], setting));
-    shown.truncate(PANELS_MAX);
-    shown.order();
-    shown
+    let all = tuning.ascending().into_iter().enumerate();
+    all.filter(|(place, index)| place + 1 < PANELS_MAX || tuning.recommended() == Some(*index))
+        .map(|(_, index)| index)
+        .collect()
 }
 
 fn scene(tuning: &Tuning, samples: &Samples, shown: &[usize], title: &str) -> Option<Scene> {

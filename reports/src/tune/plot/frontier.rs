@@ -1,10 +1,10 @@
-//! All settings by outage and false elections, with confidence intervals. Dominated settings are pale: the choice is between the others.
+//! All settings by outage and false elections, with their intervals, and with the target. Settings below the limit are pale.
 
 use rafture_checker::sorting::SharedSort;
 
 use crate::plot::axis::{Axis, Unit, extent};
 use crate::plot::legend::{Entry, Look};
-use crate::plot::palette::{BLUE, Color, GREEN, PAPER, QUIET};
+use crate::plot::palette::{BLUE, Color, GREEN, PAPER, QUIET, VERMILION};
 use crate::plot::panel::{Area, Names, Panel, sheet};
 use crate::plot::render::text_width;
 use crate::plot::scene::{Scene, Text};
@@ -14,14 +14,12 @@ use crate::wording::{duration, frequency};
 const SIZE: f64 = 12.0;
 /// Bold text is wider by this factor.
 const BOLD: f64 = 1.15;
-/// Space for labels like `once in 100 years`.
+/// Space for labels like `once in 30 days`.
 const LABELS: f64 = 70.0;
 /// Length of the arrow that stands for "at most".
 const ARROW: f64 = 20.0;
-/// With more settings than this, only those that are not dominated have names.
-const NAMED_MAX: usize = 14;
-/// Once in 100 years. Rarer false elections are not told apart: nobody knows that well how long processes stall.
-const RATE_MIN: f64 = 1.0 / 876_600.0;
+/// Once a year. Rarer false elections are not told apart: nobody knows that well how long processes stall.
+const RATE_MIN: f64 = 1.0 / 8_766.0;
 /// Space below the lowest rate for the arrow, as a factor.
 const BELOW: f64 = 8.0;
 
@@ -33,8 +31,10 @@ struct Point {
     rate: f64,
     rate_interval: Option<[f64; 2]>,
     is_bound: bool,
-    is_dominated: bool,
+    is_below_limit: bool,
     is_recommended: bool,
+    /// It is the default, or the setting with which the cluster runs.
+    is_present: bool,
 }
 
 /// The plot; `None` if no setting has results.
@@ -42,7 +42,7 @@ pub(super) fn plot(tuning: &Tuning) -> Option<(&'static str, String, Scene)> {
     let mut points = points(tuning);
     let axes = axes(&points, tuning.target)?;
     // The most important points are painted last.
-    points.order_by_key(|point| (point.is_recommended, !point.is_dominated));
+    points.order_by_key(|point| (point.is_recommended, point.is_present, !point.is_below_limit));
     let title = "Outages and false elections of each setting";
     let (mut scene, areas) = sheet(title, &entries(&points), (1, 1), 360.0);
     let area = Area { left: areas[0].left + LABELS, ..areas[0] };
@@ -64,27 +64,33 @@ pub(super) fn plot(tuning: &Tuning) -> Option<(&'static str, String, Scene)> {
         paint_point(&mut scene, &panel, point);
     }
     paint_names(&mut scene, &panel, &points, tuning.target);
-    let caption = "Each setting by its p99 outage and its rate of false elections, with 95 % confidence intervals; lower left is better. An \
-                   arrow means that the rate is at most this high. For a pale setting there is another one that \
-                   is better in one respect and not worse in the other.";
+    let caption = "Each setting by its p99 outage and its rate of false elections, with their intervals; lower left is better. An \
+                   arrow means that the rate is at most this high.";
     Some(("frontier", caption.into(), scene))
 }
 
 fn points(tuning: &Tuning) -> Vec<Point> {
-    let all = tuning.settings.iter().zip(labels::names(&tuning.settings)).zip(tuning.dominated());
-    let points = all.enumerate().map(|(index, ((setting, name), is_dominated))| {
+    let all = tuning.settings.iter().zip(labels::names(&tuning.settings));
+    let points = all.enumerate().map(|(index, (setting, name))| {
         let (outage, rate) = (setting.outage_p99_ms, setting.false_elections_per_hour);
         let rate_interval = setting.false_elections_per_hour_interval;
-        let bound = if rate > 0.0 { rate } else { rate_interval.map_or(0.0, |[_, high]| high) };
+        let bound = if rate >= RATE_MIN { rate } else { rate_interval.map_or(0.0, |[_, high]| high) };
+        let is_present = [tuning.default, tuning.current].contains(&Some(index));
+        let is_recommended = tuning.recommended() == Some(index);
         Point {
-            name,
+            name: if is_present || is_recommended {
+                format!("{name}, {}", labels::marks(tuning, index))
+            } else {
+                name
+            },
             outage,
-            outage_interval: setting.outage_p99_interval().map(|end| end.unwrap_or(outage)),
+            outage_interval: setting.outage_p99_interval_ms.map(|end| end.unwrap_or(outage)),
             rate: bound.max(RATE_MIN),
             rate_interval,
             is_bound: rate < RATE_MIN,
-            is_dominated,
-            is_recommended: tuning.recommended() == Some(index),
+            is_below_limit: setting.is_below_limit,
+            is_recommended,
+            is_present,
         }
     });
     points.filter(|point| point.outage.is_finite() && point.outage > 0.0 && point.rate.is_finite()).collect()
@@ -118,38 +124,36 @@ fn entries(points: &[Point]) -> Vec<Entry> {
     let has = |test: fn(&Point) -> bool| points.iter().any(test);
     let entries = [
         (has(|point| point.is_recommended), "recommended", Look::Disc, GREEN),
-        (has(|point| !point.is_dominated && !point.is_recommended), "other good settings", Look::Disc, BLUE),
-        (has(|point| point.is_dominated), "another setting is better", Look::Faint, BLUE),
-        (has(|point| point.is_bound), "at most this often", Look::Ring, QUIET),
+        (has(|point| point.is_present && !point.is_recommended), "default or current", Look::Disc, VERMILION),
+        (has(|point| point.is_below_limit), "below the limit", Look::Faint, BLUE),
     ];
     let shown = entries.into_iter().filter(|(is_shown, ..)| *is_shown);
     shown.map(|(_, name, look, color)| (name.to_owned(), look, color)).collect()
 }
 
 fn paint_point(scene: &mut Scene, panel: &Panel, point: &Point) {
-    let color: Color = if point.is_recommended { GREEN } else { BLUE };
-    let strength = if point.is_dominated && !point.is_recommended { 0.35 } else { 1.0 };
+    let (color, strength): (Color, f64) = match point {
+        Point { is_recommended: true, .. } => (GREEN, 1.0),
+        Point { is_present: true, .. } => (VERMILION, 1.0),
+        _ => (BLUE, if point.is_below_limit { 0.4 } else { 1.0 }),
+    };
     let faint = color.faint(0.55 * strength);
     if point.outage_interval[0] < point.outage_interval[1] {
         panel.interval(scene, point.outage_interval.map(|outage| (outage, point.rate)), faint);
     }
     let (x, y) = panel.place(point.outage, point.rate);
+    if point.is_recommended {
+        scene.ring(x, y, 9.0, color);
+    }
     if point.is_bound {
         scene.line(vec![(x, y), (x, y + ARROW)], 1.5, color.faint(strength));
         let tip = vec![(x - 4.5, y + ARROW - 5.0), (x + 4.5, y + ARROW - 5.0), (x, y + ARROW + 3.0)];
         scene.polygon(tip, color.faint(strength));
-        scene.disc(x, y, 5.0, PAPER);
-        scene.ring(x, y, 5.0, color.faint(strength));
-        return;
-    }
-    if let Some(interval) = point.rate_interval {
+    } else if let Some(interval) = point.rate_interval {
         panel.interval(scene, interval.map(|rate| (point.outage, rate)), faint);
     }
     scene.disc(x, y, 5.0, PAPER);
     scene.disc(x, y, 5.0, color.faint(strength));
-    if point.is_recommended {
-        scene.ring(x, y, 9.0, color);
-    }
 }
 
 /// Writes each name beside its point if there is room. The table has all names.
@@ -168,15 +172,17 @@ fn paint_names(scene: &mut Scene, panel: &Panel, points: &[Point], target: Targe
         }
     };
     let mut taken: Vec<[f64; 4]> = places.chain([line]).collect();
-    let is_named = |point: &&Point| points.len() <= NAMED_MAX || !point.is_dominated || point.is_recommended;
-    for point in points.iter().rev().filter(is_named) {
-        let name =
-            if point.is_recommended { format!("{}, recommended", point.name) } else { point.name.clone() };
+    for point in points.iter().rev() {
+        let name = point.name.clone();
         let width = text_width(&name, SIZE) * if point.is_recommended { BOLD } else { 1.0 };
         let (x, y) = panel.place(point.outage, point.rate);
-        let rectangles = [12.0, -width - 12.0].into_iter().flat_map(|right| {
-            [4.0, -9.0, 17.0].map(|down| [x + right, y + down - 10.0, x + right + width, y + down + 2.0])
-        });
+        // Settings with the same rate stand in a row, so their names need several lines above it.
+        let above = [-14.0, -28.0, -42.0].map(|down| (-width / 2.0, down));
+        let beside =
+            [12.0, -width - 12.0].into_iter().flat_map(|right| [-9.0, 17.0].map(|down| (right, down)));
+        let places = above.into_iter().filter(|_| point.is_bound).chain(beside);
+        let rectangles =
+            places.map(|(right, down)| [x + right, y + down - 10.0, x + right + width, y + down + 2.0]);
         let is_free = |one: &[f64; 4]| {
             let is_inside =
                 one[0] >= area.left && one[2] <= area.right && one[1] >= area.top && one[3] <= area.bottom;
@@ -186,7 +192,7 @@ fn paint_names(scene: &mut Scene, panel: &Panel, points: &[Point], target: Targe
         taken.push(free);
         scene.rectangle(free[0] - 1.0, free[1], width + 2.0, free[3] - free[1], PAPER);
         let text = Text::new(free[0], free[3] - 2.0, SIZE, name);
-        scene.text(match (point.is_recommended, point.is_dominated) {
+        scene.text(match (point.is_recommended, point.is_below_limit && !point.is_present) {
             (true, _) => text.bold(),
             (false, true) => text.color(QUIET),
             (false, false) => text,
@@ -221,11 +227,11 @@ mod tests {
     }
 
     #[test]
-    fn the_axis_ends_at_once_in_100_years() {
-        let tuning = tuning(&[2.0, 1e-4, 1e-9, 1e-15]);
+    fn the_axis_ends_at_once_a_year() {
+        let tuning = tuning(&[2.0, 1e-3, 1e-9, 1e-15]);
         let [_, rates] = axes(&points(&tuning), tuning.target).expect("points");
         let ticks = rates.ticks(10.0);
-        assert_eq!(ticks.last().map(|tick| frequency(*tick)).as_deref(), Some("once in 100 years"));
+        assert_eq!(ticks.last().map(|tick| frequency(*tick)).as_deref(), Some("once a year"));
         assert!(rates.from > 1e-7, "{rates:?}");
         let rare: Vec<bool> = points(&tuning).iter().map(|point| point.is_bound).collect();
         assert_eq!(rare, [false, false, true, true], "the others have an arrow");

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use super::values::{Time, filled};
-use crate::systems::timing::{Timing, TimingConfig, TimingLimits, format_duration, format_range};
+use crate::systems::timing::{Election, Timing, TimingConfig, TimingLimits, format_duration, format_range};
 
 /// The placeholders of a timing. The first one is the operator's number.
 pub(crate) const PLACEHOLDERS: [&str; 4] =
@@ -31,17 +31,11 @@ pub(crate) struct TimingDescription {
     lease: Option<f64>,
     election: Option<Election>,
     pre_vote: Option<bool>,
+    takeover: Option<Time>,
     /// What the operator writes, with placeholders.
     #[serde(default)]
     lines: Vec<String>,
     note: Option<String>,
-}
-
-/// A library whose election has a model of its own.
-#[derive(Debug, Deserialize, PartialEq)]
-#[serde(rename_all = "kebab-case")]
-enum Election {
-    Hashicorp,
 }
 
 fn one() -> f64 {
@@ -111,7 +105,8 @@ impl TimingDescription {
         TimingLimits {
             shortest: (lowest, highest),
             lease_share: self.lease,
-            elects_like_hashicorp: self.election == Some(Election::Hashicorp),
+            election: self.election,
+            takeover: self.takeover.map_or(Duration::ZERO, |Time(time)| time),
             pre_vote: self.pre_vote.unwrap_or(true),
         }
     }
