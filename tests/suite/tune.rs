@@ -78,6 +78,70 @@ fn the_advice_says_what_longer_stalls_change() {
     let now = recommendation["false_elections_per_hour"].as_f64().expect("a rate");
     let then = longer["false_elections_per_hour"].as_f64().expect("a rate");
     assert!(then > 100.0 * now, "{now} {then}");
+    assert_eq!(recommendation["what_if"][0]["timing"], longer["timing"], "it matters most");
+}
+
+#[test]
+fn jitter_and_loss_are_varied_unless_they_are_given() {
+    let store = Folder::new();
+    let varied = |flags: &str| {
+        let arguments = format!("--sim --system etcd --trials 100 --failures kill --rtt 40ms {flags} --json");
+        let all = json(&tune(store.path(), &arguments))["recommendation"]["what_if"].to_string();
+        ["--jitter", "--loss"].map(|flag| all.contains(flag))
+    };
+    assert_eq!(["", "--jitter 0ms", "--loss 0"].map(varied), [[true, true], [false, true], [true, false]]);
+}
+
+#[test]
+fn the_answer_for_one_system_fits_a_screen_and_has_settings_on_both_sides() {
+    let store = Folder::new();
+    let ended = tune(store.path(), "--sim --system etcd --matrix us-eu --sync 1ms").with_code(0);
+    let lines = Vec::from_iter(ended.out.lines().filter(|line| !line.starts_with("report: ")));
+    assert!(lines.len() < 30 && lines.iter().all(|line| line.chars().count() <= 100), "{ended}");
+    let found: Value = serde_json::from_str(&store.read("tunings/latest/tune.json")).expect("JSON");
+    let candidates = found["candidates"].as_array().expect("candidates").iter();
+    let marked = candidates.map(|one| format!("{} {}", one["election_timeout_ms"][0], one["below_limit"]));
+    let expected = "440.0 true, 670.0 true, 1000.0 true, 1500.0 false, 2300.0 false, 3400.0 false";
+    assert_eq!(Vec::from_iter(marked).join(", "), expected);
+    assert_eq!((&found["recommendation"]["candidate"], &found["default"]), (&3.into(), &2.into()));
+    for file in ["tune.json", "summary.md", "report.html"] {
+        assert!(!store.read(&format!("tunings/latest/{file}")).contains("TiKV"), "{file}");
+    }
+}
+
+#[test]
+fn other_systems_are_only_on_the_page_and_in_the_record() {
+    let store = Folder::new();
+    let ended = tune(store.path(), "--sim --trials 100 --failures kill --candidates 1s..2s").with_code(0);
+    let has_others = |file| store.read(&format!("tunings/latest/{file}")).contains("TiKV");
+    assert_eq!(["tune.json", "report.html", "summary.md"].map(has_others), [true, true, false]);
+    assert!(!ended.out.contains("TiKV"), "{ended}");
+}
+
+#[test]
+fn a_target_is_met_only_if_the_whole_interval_meets_it() {
+    let store = Folder::new();
+    let with_target = |ms: f64| {
+        let fixed = "--sim --system etcd --sync 1ms --trials 1000 --failures kill --candidates 1s..2s --heartbeat 100ms";
+        tune(store.path(), &format!("{fixed} --target-outage {}ms --json", ms.ceil()))
+    };
+    let setting = json(&with_target(9000.0))["candidates"][0].take();
+    let [p99, most] = [&setting["outage_p99_ms"], &setting["outage_p99_interval_ms"][1]].map(|ms| ms.as_f64().expect("a time"));
+    assert_eq!([1.1 * p99, most].map(|ms| with_target(ms).code), [1, 0]);
+}
+
+#[test]
+fn a_rate_near_the_target_gets_more_trials_unless_their_number_is_given() {
+    let store = Folder::new();
+    let fixed = "--sim --sync 1ms --failures kill --candidates 100ms..200ms --stall 100ms --target-false-elections";
+    let first = json(&tune(store.path(), &format!("{fixed} 1000/h --json")))["candidates"][0].take();
+    let [rate, most] = [&first["false_elections_per_hour"], &first["false_elections_per_hour_interval"][1]]
+        .map(|rate| rate.as_f64().expect("a rate"));
+    let near = format!("{fixed} {}/h --json", 0.1 * rate + 0.9 * most);
+    let hours = |flags: &str| {
+        json(&tune(store.path(), &format!("{near} {flags}")))["candidates"][0]["steady"][0]["hours"].as_f64().expect("a time")
+    };
+    assert!(hours("") > 3.9 * hours("--trials 2000"));
 }
 
 #[test]
@@ -161,22 +225,23 @@ fn an_unmet_target_comes_with_the_nearest_setting() {
     let arguments =
         "--sim --trials 500 --sync 1ms --candidates 150ms..300ms,400ms..800ms --target-outage 50ms";
     let ended = tune(store.path(), arguments);
-    assert_eq!(ended.code, 254);
-    assert!(ended.err.contains("no setting has a p99 outage below 50"), "{ended}");
+    assert_eq!(ended.code, 1);
+    let text = Vec::from_iter(ended.out.split_whitespace()).join(" ");
+    assert!(text.contains("no setting has a p99 outage below 50"), "{ended}");
     assert!(
         // The default has the same timeout and another heartbeat. Either can be nearer.
-        ended.err.contains("the nearest is election timeout 150–300 ms, heartbeat "),
+        text.contains("the nearest is election timeout 150–300 ms, heartbeat "),
         "{ended}"
     );
     assert!(ended.out.contains("report.html"), "the report is written: {ended}");
-    let (_, hint) = ended.err.split_once("(hint: ").expect("a hint");
-    let flag = hint.split(',').next().expect("a flag");
+    let (_, hint) = text.split_once("(hint: leave out --candidates, or ").expect("a hint");
+    let flag = hint.split(')').next().expect("a flag");
     let ended = tune(store.path(), &arguments.replace("--target-outage 50ms", flag));
     assert_eq!(ended.code, 0, "the hint helps: {ended}");
     // The simulation already shows it, so no real processes are started. With them, `--sync` would need FUSE.
     let arguments =
         "--failures kill --simulated-trials 100 --stalls 0 --candidates 150ms..300ms --target-outage 50ms";
-    tune(store.path(), arguments).with_code(254);
+    tune(store.path(), arguments).with_code(1);
     let record = store.read("tunings/latest/tune.json");
     let record: Value = serde_json::from_str(&record).expect("JSON");
     assert_eq!(record["candidates"][0]["real"], serde_json::json!({}));
@@ -287,8 +352,8 @@ fn a_killed_command_leaves_nothing_behind() {
     wait_within(Duration::from_secs(10), "the end of the nodes", || (nodes() == 0).then_some(()));
     // A few seconds cannot prove that false elections are as rare as once a day.
     let arguments = "--real --candidates 150ms..300ms --heartbeat 50ms --nodes 3 --trials 1 --failures kill --steady 200ms";
-    let ended = tune(store.path(), arguments).with_code(254);
-    assert!(ended.err.contains("the measurement was too short to prove it"), "{ended}");
+    let ended = tune(store.path(), &format!("{arguments} --json")).with_code(1);
+    assert!(ended.out.contains("(hint: leave out --real"), "{ended}");
     let left = fs::read_dir(store.join("tunings")).expect("tunings").flatten();
     let names: Vec<String> = left.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
     assert_eq!(names.len(), 2, "the finished one and `latest`: {names:?}");

@@ -54,40 +54,12 @@ mod tests {
     }
 
     #[test]
-    fn a_summary_is_half_a_page() {
+    fn a_system_without_lines_gets_no_empty_block() {
         let mut tuning = sample::tuning(2);
-        tuning.warnings = vec!["only 40 trials".into()];
-        let expected = "\
-## Recommended: election timeout 150–300 ms, heartbeat 50 ms
-
-Outage after a leader failure: 306 ms (median), 456 ms (p99). False elections: about 2 per hour. It has the fewest false elections of those that meet the target.
-
-The default of rafture is election timeout 200–400 ms, heartbeat 66.7 ms. Outage: 406 ms (median), 604 ms (p99). False elections: about 1.5 per hour.
-
-This assumes that each process stalls 60 times per hour, for 20 ms on average (`--stalls`, `--stall`). With stalls of 100 ms there are more false elections: about 12 per hour. The recommendation is then election timeout 1000–2000 ms, heartbeat 200 ms.
-
-1 of 1 check with other seeds met the target.
-
-etcd (etcd chooses from one to two timeouts by itself):
-
-```
---heartbeat-interval=50
---election-timeout=150
-```
-
-| timeout | heartbeat | outage p50 | p99 | false elections |  |
-|---|--:|--:|--:|--:|--:|
-| 150–300 ms | 50 ms | 306 ms | 456 ms | 2 per hour | recommended |
-| 200–400 ms | 66.7 ms | 406 ms | 604 ms | 1.5 per hour | default |
-
-- only 40 trials
-
-rafture · 3 nodes · round trips of 1 ms · seed 7
-
-```sh
-rafture tune --seed 7
-```
-";
-        assert_eq!(summary(&tuning), expected);
+        let full = summary(&tuning);
+        assert!(full.starts_with("## Recommended: election timeout 150–300 ms, heartbeat 50 ms\n\n"), "{full}");
+        assert!(full.contains("\n\n```\n--heartbeat-interval=50\n--election-timeout=150\n```\n\n"), "{full}");
+        tuning.recommendation.as_mut().expect("a recommendation").configuration[0].lines.clear();
+        assert_eq!(summary(&tuning).matches("```").count(), 2, "only the command has a block");
     }
 }

@@ -119,35 +119,32 @@ mod tests {
     const WIDE: Screen = Screen { color: false, width: 100 };
 
     #[test]
-    fn the_recommendation_comes_first_and_the_command_last() {
+    fn the_recommendation_comes_first_and_its_warnings_last() {
         let mut tuning = sample::tuning(2);
-        tuning.settings[1].warnings = vec!["the range is narrower than a round trip".into()];
+        tuning.settings[0].warnings = vec!["the machine was busy".into()];
+        tuning.settings[1].warnings = vec!["only the page has this".into()];
         tuning.warnings = vec!["only 40 trials".into()];
         let expected = "\
 rafture · 3 nodes · round trips of 1 ms
 
 recommended: election timeout 150–300 ms, heartbeat 50 ms
-  Outage after a leader failure: 306 ms (median), 456 ms (p99). False elections: about 2 per hour.
-  It has the fewest false elections of those that meet the target.
-  The default of rafture is election timeout 200–400 ms, heartbeat 66.7 ms. Outage: 406 ms (median),
-  604 ms (p99). False elections: about 1.5 per hour.
-  This assumes that each process stalls 60 times per hour, for 20 ms on average (`--stalls`,
-  `--stall`). With stalls of 100 ms there are more false elections: about 12 per hour. The
-  recommendation is then election timeout 1000–2000 ms, heartbeat 200 ms.
-  1 of 1 check with other seeds met the target.
+  If processes stall for 100 ms, choose 1000–2000 ms. 1 of 1 check with other seeds met the target.
 
-  etcd:
-    --heartbeat-interval=50
-    --election-timeout=150
-    etcd chooses from one to two timeouts by itself
+                           recommended          interval       default
+  median outage, measured       306 ms  290 ms to 321 ms        406 ms
+  p99 outage                    456 ms  447 ms to 465 ms        604 ms
+  false elections           2 per hour  13 per day to 5.1 per hour  1.5 per hour
 
-  timeout     heartbeat  outage p50     p99  false elections
+  --heartbeat-interval=50
+  --election-timeout=150
+  etcd chooses from one to two timeouts by itself
+
+  timeout     heartbeat  outage p50     p99  false elections  note
   150–300 ms      50 ms      306 ms  456 ms       2 per hour  recommended
-  200–400 ms    66.7 ms      406 ms  604 ms     1.5 per hour      default
+  200–400 ms    66.7 ms      406 ms  604 ms     1.5 per hour  default
 
-warning: 200–400 ms: the range is narrower than a round trip
+warning: the machine was busy
 warning: only 40 trials
-repeat: rafture tune --seed 7
 ";
         assert_eq!(terminal(&tuning, WIDE), expected);
     }
@@ -163,7 +160,7 @@ repeat: rafture tune --seed 7
     #[test]
     fn only_lines_to_copy_are_longer_than_the_screen() {
         let tuning = Tuning { warnings: vec!["word ".repeat(60)], ..sample::tuning(3) };
-        let text = terminal(&tuning, Screen { color: false, width: 90 });
+        let text = terminal(&tuning, Screen { color: true, width: 90 });
         let long: Vec<&str> = text.lines().filter(|line| line.chars().count() > 90).collect();
         assert!(long.is_empty(), "{long:?}");
         assert_eq!(broken("a incomprehensible b", 4), ["a", "incomprehensible", "b"]);

@@ -135,3 +135,21 @@ fn the_spikes_behind_the_averages_of_etcd_are_restored() {
         .concat();
     assert!((1500.0..1700.0).contains(&read("--metrics @0", &[&file]).expect("measurements").longest_ms()));
 }
+
+#[test]
+fn a_column_of_notes_is_left_out_and_a_broken_duration_is_not() {
+    for text in [
+        "Time,a (ms),Note\n2026-03-04 10:00:10,40,checked\n2026-03-04 10:00:11,40,",
+        "Who;Time;a (ms)\nme;2026-03-04 10:00:10;40,0\n\"2nd; try\";2026-03-04 10:00:11;40,0",
+        "Time,a (ms),Comments\n2026-03-04 10:00:10,40,\n2026-03-04 10:00:11,40,3",
+        "a (ms),Place\n40,\"London, 1,5 km\"\n40,home",
+    ] {
+        let readings = read("--round-trips @0", &[text]).expect(text).readings;
+        let found = Vec::from_iter(readings.iter().map(|one| (one.node.as_str(), one.count())));
+        assert_eq!(found, [("a (ms)", 2.0)], "{text}");
+        assert!(readings[0].notes.iter().any(|note| note.ends_with("was left out.")), "{text}");
+    }
+    for text in ["Time,a,b\n2026-03-04 10:00:10,4ms,lost\n2026-03-04 10:00:11,4ms,5ms", "a (ms),Note\nlost,x"] {
+        assert!(read("--round-trips @0", &[text]).is_err_and(|error| error.contains("`lost`")), "{text}");
+    }
+}

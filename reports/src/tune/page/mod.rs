@@ -136,8 +136,9 @@ mod tests {
         let page = page(&sample::tuning(3));
         let positions: Vec<usize> = [
             "<h1>Election timeout 150–300 ms",
+            "Outages and false elections of each setting",
             "It has the fewest false elections",
-            "about 2 per hour",
+            "<td class=\"number\">2 per hour",
             "1 of 1 check with other seeds met the target",
             r#"<span class="whole">--election-timeout=150</span>"#,
             "All settings",
@@ -181,12 +182,9 @@ mod tests {
     fn the_default_stands_beside_the_recommendation() {
         let page = page(&sample::tuning(2));
         let top = page.split("Configuration").next().expect("a beginning");
-        for text in
-            ["default: 406 ms", "default: 604 ms", "default: about 1.5 per hour", "With stalls of 100 ms"]
-        {
+        for text in ["150–300 ms, recommended", "200–400 ms, default", "target: 500 ms", "406 ms", "604 ms"] {
             assert!(top.contains(text), "`{text}` is missing");
         }
-        assert!(!self::page(&sample::tuning(1)).contains("default: "), "the default is recommended");
     }
 
     #[test]
@@ -213,7 +211,7 @@ mod tests {
         let setting = &mut tuning.settings[0];
         (setting.warnings, setting.steady[0].condition) = (vec![evil()], evil());
         let recommendation = tuning.recommendation.as_mut().expect("a recommendation");
-        recommendation.reason = evil();
+        (recommendation.reason, recommendation.what_if[0].condition) = (evil(), evil());
         let configuration = &mut recommendation.configuration[0];
         (configuration.system, configuration.lines, configuration.note) =
             (evil(), vec![evil()], Some(evil()));
@@ -231,7 +229,7 @@ mod tests {
     #[test]
     fn headings_are_in_order_and_every_table_has_a_caption_and_scopes() {
         let page = page(&sample::tuning(5));
-        assert_eq!(crate::page::document::check_structure(&page), 4);
+        assert_eq!(crate::page::document::check_structure(&page), 6);
         let ids: Vec<&str> = page.split(" id=\"").skip(1).filter_map(|rest| rest.split('"').next()).collect();
         let unique: std::collections::BTreeSet<&&str> = ids.iter().collect();
         assert_eq!(unique.len(), ids.len(), "{ids:?}");
