@@ -1,4 +1,4 @@
-//! The links and examples in the documents are true. The examples of `docs/extending.md` are real code: each one names its file, and must
+//! The links and examples in the documents are true. The examples of `CONTRIBUTING.md` are real code: each one names its file, and must
 //! appear there.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,9 +20,9 @@ fn pages(folder: &Path) -> Vec<PathBuf> {
     paths.filter(|path| path.extension().is_some_and(|extension| extension == "md")).collect()
 }
 
-/// The pages of the manual, the findings and the measurements, and the two beside the README.
+/// The pages of the manual, the findings and the measurements, and the three beside the README.
 fn pages_below_the_readme() -> Vec<PathBuf> {
-    let beside = ["ARCHITECTURE.md", "CHANGELOG.md"].map(|name| root().join(name));
+    let beside = ["ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md"].map(|name| root().join(name));
     let folders = ["docs", "reproducers", "benches"].map(|name| root().join(name));
     folders.iter().flat_map(|folder| pages(folder)).chain(beside).collect()
 }
@@ -78,7 +78,7 @@ fn every_link_leads_to_a_file_and_a_heading() {
 
 #[test]
 fn the_examples_for_contributors_are_in_the_code() {
-    let page = fs::read_to_string(root().join("docs/extending.md")).expect("a page");
+    let page = fs::read_to_string(root().join("CONTRIBUTING.md")).expect("a page");
     let examples: Vec<&str> =
         page.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     assert!(examples.len() >= 7, "{} examples", examples.len());
