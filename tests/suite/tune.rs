@@ -126,20 +126,24 @@ fn a_target_is_met_only_if_the_whole_interval_meets_it() {
         tune(store.path(), &format!("{fixed} --target-outage {}ms --json", ms.ceil()))
     };
     let setting = json(&with_target(9000.0))["candidates"][0].take();
-    let [p99, most] = [&setting["outage_p99_ms"], &setting["outage_p99_interval_ms"][1]].map(|ms| ms.as_f64().expect("a time"));
+    let [p99, most] = [&setting["outage_p99_ms"], &setting["outage_p99_interval_ms"][1]]
+        .map(|ms| ms.as_f64().expect("a time"));
     assert_eq!([1.1 * p99, most].map(|ms| with_target(ms).code), [1, 0]);
 }
 
 #[test]
 fn a_rate_near_the_target_gets_more_trials_unless_their_number_is_given() {
     let store = Folder::new();
-    let fixed = "--sim --sync 1ms --failures kill --candidates 100ms..200ms --stall 100ms --target-false-elections";
+    let fixed =
+        "--sim --sync 1ms --failures kill --candidates 100ms..200ms --stall 100ms --target-false-elections";
     let first = json(&tune(store.path(), &format!("{fixed} 1000/h --json")))["candidates"][0].take();
     let [rate, most] = [&first["false_elections_per_hour"], &first["false_elections_per_hour_interval"][1]]
         .map(|rate| rate.as_f64().expect("a rate"));
     let near = format!("{fixed} {}/h --json", 0.1 * rate + 0.9 * most);
     let hours = |flags: &str| {
-        json(&tune(store.path(), &format!("{near} {flags}")))["candidates"][0]["steady"][0]["hours"].as_f64().expect("a time")
+        json(&tune(store.path(), &format!("{near} {flags}")))["candidates"][0]["steady"][0]["hours"]
+            .as_f64()
+            .expect("a time")
     };
     assert!(hours("") > 3.9 * hours("--trials 2000"));
 }

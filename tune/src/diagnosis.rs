@@ -46,7 +46,8 @@ impl Work<'_> {
         let judgement = match (self.obstacle(&setting.timing, None), plan.target) {
             (Some(why), _) => format!("is not safe here: {why}"),
             _ if setting.is_below_limit => format!("is too short here: it is below {}", plan.floor.reason()),
-            (_, Target::FalseElectionsPerHour(target)) if per_hour > target => {
+            // Just above the target, both rates would read the same.
+            (_, Target::FalseElectionsPerHour(target)) if per_hour > 1.05 * target => {
                 format!("has too many false elections here: {}", frequency(per_hour))
             }
             (_, Target::OutageMs(target)) if setting.outage_p99_ms > target => {

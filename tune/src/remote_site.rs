@@ -26,7 +26,7 @@ pub(super) fn report(simulator: &Simulator<'_>, timing: &Timing, remote: &[usize
             let seed = simulator.first_seed(15).wrapping_add(number);
             let Some(trial) = arena.fail(LeaderFault::Kill, seed) else { continue };
             outages
-                .push(trial.write_ns.map_or(f64::INFINITY, |ns| (ns + simulator.takeover_ns) as f64 / 1e6));
+                .push(simulator.served(trial, number).write_ns.map_or(f64::INFINITY, |ns| ns as f64 / 1e6));
             wins += u32::from(arena.winner().is_some_and(|winner| remote.contains(&winner)));
         }
         let share = f64::from(wins) / outages.len() as f64;

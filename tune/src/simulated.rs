@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use crate::error::Error;
 use crate::library::HARMLESS_SHARE;
 use crate::results::{Simulated, record, steady};
+use crate::timing::milliseconds;
 use crate::variations::{LONGER_STALLS, Variation};
 use crate::vendor::Vendor;
 use crate::work::Work;
@@ -53,8 +54,8 @@ pub(super) struct Simulator<'a> {
     work: &'a Work<'a>,
     pub(super) setup: Setup,
     pub(super) conditions: Conditions,
-    /// How long a new leader needs before it serves clients.
-    pub(super) takeover_ns: u64,
+    /// The least and the most time that a new leader needs before it serves clients.
+    takeover_ms: [f64; 2],
     /// The measured durations that can cause an election.
     slow_syncs: Option<Distribution>,
     spikes: Option<Distribution>,
@@ -116,21 +117,22 @@ impl<'a> Simulator<'a> {
         let lease_share = described.and_then(|system| system.lease_share);
         let election =
             described.and_then(|system| system.election).or(plan.vendor.and_then(|vendor| vendor.election));
-        let takeover_ns = match plan.stood_for() {
-            Some(_) => plan.vendor.map_or(0, |vendor| ns(vendor.takeover_ms)),
-            None => described.map_or(0, |system| system.takeover.as_nanos() as u64),
+        let takeover_ms = match plan.stood_for() {
+            Some(_) => plan.vendor.map_or([0.0; 2], |vendor| vendor.takeover_ms),
+            None => [described.map_or(0.0, |system| milliseconds(system.takeover)); 2],
         };
         let longer = if variation == Some(Variation::Stalls) { LONGER_STALLS } else { 1.0 };
         Simulator {
             work,
             setup,
-            takeover_ns,
+            takeover_ms,
             slow_syncs: syncs.clone().filter(|_| files.is_some_and(|all| all.stall_leader())),
             spikes: varied(spikes, Variation::RoundTrips),
             conditions: Conditions {
                 syncs,
                 round_trips: varied(round_trips, Variation::RoundTrips),
                 lease_ns: lease_share.map(|share| ns(share * low - network.round_trip_ms_max())),
+                has_client: true,
                 library: election.map(library),
             },
             stall_ns: longer * plan.stalls.mean.as_nanos() as f64,
@@ -141,12 +143,20 @@ impl<'a> Simulator<'a> {
     /// After a kill, in the newest version of another system on the same network and disks.
     pub(super) fn median_outage_ms(mut self, vendor: &Vendor) -> f64 {
         self.setup.pre_vote = vendor.has_pre_vote("newest");
-        self.conditions.library = vendor.election.map(library);
+        (self.conditions.library, self.takeover_ms) = (vendor.election.map(library), vendor.takeover_ms);
         let settled = Settled::with(&self.setup, &self.conditions);
         let trials = fail(&settled, elections::LeaderFault::Kill, self.first_seed(16), ROUGH_TRIALS);
-        let outages =
-            trials.iter().flatten().map(|trial| trial.write_ns.map_or(f64::INFINITY, |ns| ns as f64 / 1e6));
-        Spread::of(outages.collect()).map_or(f64::INFINITY, |spread| spread.p50 + vendor.takeover_ms)
+        let outage =
+            |(number, trial)| self.served(trial, number).write_ns.map_or(f64::INFINITY, |ns| ns as f64 / 1e6);
+        Spread::of((0..).zip(trials.into_iter().flatten()).map(outage).collect())
+            .map_or(f64::INFINITY, |spread| spread.p50)
+    }
+
+    /// Adds the takeover to the trial with this number. A hundred trials in a row cover its range evenly.
+    pub(super) fn served(&self, trial: elections::Failover, number: u64) -> elections::Failover {
+        let [least, most] = self.takeover_ms;
+        let takeover_ns = ns(least + (most - least) * (number * 61 % 100) as f64 / 99.0);
+        elections::Failover { write_ns: trial.write_ns.map(|ns| ns + takeover_ns), ..trial }
     }
 
     /// Each kind of simulation has its own number as `purpose`, so that their trials are independent.
@@ -170,12 +180,8 @@ impl<'a> Simulator<'a> {
                 Some(library) => library.borrow_mut().fail(&self.setup, failure, first_seed, count)?,
                 None => fail(&Settled::with(&self.setup, &self.conditions), kind, first_seed, count),
             };
-            let served = |trial: elections::Failover| elections::Failover {
-                write_ns: trial.write_ns.map(|ns| ns + self.takeover_ns),
-                ..trial
-            };
             let record = |(number, trial): (u64, Option<_>)| {
-                Some(record(served(trial?), Source::Simulated, 0, failure, number))
+                Some(record(self.served(trial?, number), Source::Simulated, 0, failure, number))
             };
             all.extend((0..).zip(trials).filter_map(record));
         }

@@ -10,8 +10,8 @@ pub(crate) struct Vendor {
     /// The shortest election timeout that it advises for production. That is its default, unless its manual names a shorter one.
     pub(crate) shortest_ms: f64,
     pub(crate) election: Option<Election>,
-    /// How long a new leader needs before it serves clients, if another system stands in for this one.
-    pub(crate) takeover_ms: f64,
+    /// The least and the most time that a new leader needs before it serves clients, if another system stands in for this one.
+    pub(crate) takeover_ms: [f64; 2],
     /// The first version with PreVote.
     pre_vote_since: [u32; 2],
     /// The system with the same election, if rafture cannot run this one with a timing.
@@ -33,7 +33,7 @@ const fn vendor(name: &'static str, election_timeout_ms: [f64; 2], heartbeat_ms:
         default: Timing { heartbeat_ms, election_timeout_ms },
         shortest_ms: election_timeout_ms[0],
         election: None,
-        takeover_ms: 0.0,
+        takeover_ms: [0.0; 2],
         pre_vote_since: [0, 0],
         stand_in: None,
         rolling: TWO_ROUNDS,
@@ -59,9 +59,10 @@ static VENDORS: [Vendor; 10] = [
     hashicorp("hashicorp/raft", 1000.0),
     Vendor { pre_vote_since: [1, 20], ..hashicorp("consul", 5000.0) },
     Vendor { pre_vote_since: [1, 9], ..hashicorp("nomad", 1000.0) },
+    // Its time to become active is measured (`benches/tuning-accuracy.md`).
     Vendor {
         pre_vote_since: [1, 18],
-        takeover_ms: 1000.0,
+        takeover_ms: [0.0, 3000.0],
         stand_in: Some("nomad"),
         ..hashicorp("Vault", 5000.0)
     },

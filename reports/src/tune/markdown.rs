@@ -57,7 +57,10 @@ mod tests {
     fn a_system_without_lines_gets_no_empty_block() {
         let mut tuning = sample::tuning(2);
         let full = summary(&tuning);
-        assert!(full.starts_with("## Recommended: election timeout 150–300 ms, heartbeat 50 ms\n\n"), "{full}");
+        assert!(
+            full.starts_with("## Recommended: election timeout 150–300 ms, heartbeat 50 ms\n\n"),
+            "{full}"
+        );
         assert!(full.contains("\n\n```\n--heartbeat-interval=50\n--election-timeout=150\n```\n\n"), "{full}");
         tuning.recommendation.as_mut().expect("a recommendation").configuration[0].lines.clear();
         assert_eq!(summary(&tuning).matches("```").count(), 2, "only the command has a block");

@@ -54,6 +54,8 @@ pub struct Conditions {
     pub round_trips: Option<Distribution>,
     /// A leader steps down if no majority has answered it for this many nanoseconds.
     pub lease_ns: Option<u64>,
+    /// An outage ends with the write of a client. That follows the first entry of the new leader, so it takes a further round trip.
+    pub has_client: bool,
     /// After a failure, the nodes elect as those of this library do.
     pub library: Option<Library>,
 }

@@ -25,7 +25,7 @@ impl<'a> Settled<'a> {
     /// Elects the first node.
     pub fn new(setup: &'a Setup) -> Settled<'a> {
         static NONE: Conditions =
-            Conditions { syncs: None, round_trips: None, lease_ns: None, library: None };
+            Conditions { syncs: None, round_trips: None, lease_ns: None, has_client: false, library: None };
         Settled::with(setup, &NONE)
     }
 

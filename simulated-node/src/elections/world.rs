@@ -63,6 +63,8 @@ pub(super) struct Observations {
     pub(super) heartbeat: Option<u64>,
     /// When the new leader first committed an entry.
     pub(super) write: Option<u64>,
+    /// Whether a client has sent its write to the new leader.
+    has_proposed: bool,
     /// Terms with a candidate, in ascending order.
     pub(super) elections: Vec<Term>,
     /// Terms with a leader.
@@ -249,6 +251,14 @@ impl<'a> World<'a> {
                     self.silent_until[node] = self.now + self.setup.before_first.draw(&mut self.random);
                 }
                 self.seen.became(node, (role, term, leader), self.now);
+            }
+            Output::Commit(_)
+                if self.conditions.has_client
+                    && self.seen.leader == Some(node)
+                    && !self.seen.has_proposed =>
+            {
+                self.seen.has_proposed = true;
+                self.step(node, Input::Propose(vec![(RequestId(0), Bytes::from_static(b"x"))]));
             }
             Output::Commit(_) => self.seen.committed(node, self.now),
             Output::Restore(_)

@@ -125,8 +125,7 @@ pub fn too_short(measurements: &Measurements, per_hour: f64) -> Option<String> {
     let proven = 3.0 / measurements.hours().filter(|_| measurements.stall_leader())?;
     (per_hour < proven).then(|| {
         format!(
-            "the rates and their intervals count only syncs like those in the files; a longer sync that happens up to {} may be missing there, \
-             and would cause an election (hint: measure for longer)",
+            "the files may miss a longer sync that happens up to {}, and causes an election (hint: measure for longer)",
             frequency(proven)
         )
     })

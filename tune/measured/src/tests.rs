@@ -149,7 +149,8 @@ fn a_column_of_notes_is_left_out_and_a_broken_duration_is_not() {
         assert_eq!(found, [("a (ms)", 2.0)], "{text}");
         assert!(readings[0].notes.iter().any(|note| note.ends_with("was left out.")), "{text}");
     }
-    for text in ["Time,a,b\n2026-03-04 10:00:10,4ms,lost\n2026-03-04 10:00:11,4ms,5ms", "a (ms),Note\nlost,x"] {
+    for text in ["Time,a,b\n2026-03-04 10:00:10,4ms,lost\n2026-03-04 10:00:11,4ms,5ms", "a (ms),Note\nlost,x"]
+    {
         assert!(read("--round-trips @0", &[text]).is_err_and(|error| error.contains("`lost`")), "{text}");
     }
 }

@@ -182,7 +182,8 @@ mod tests {
     fn the_default_stands_beside_the_recommendation() {
         let page = page(&sample::tuning(2));
         let top = page.split("Configuration").next().expect("a beginning");
-        for text in ["150–300 ms, recommended", "200–400 ms, default", "target: 500 ms", "406 ms", "604 ms"] {
+        for text in ["150–300 ms, recommended", "200–400 ms, default", "target: 500 ms", "406 ms", "604 ms"]
+        {
             assert!(top.contains(text), "`{text}` is missing");
         }
     }
