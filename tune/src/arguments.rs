@@ -24,8 +24,9 @@ use crate::error::{Error, require};
 
 const RTT: Duration = Duration::from_millis(1);
 const NODES: usize = 5;
-/// Real trials for each setting and kind of failure.
-const TRIALS: u64 = 25;
+/// Real trials for each setting and kind of failure. They decide only with a target for outages, and otherwise confirm the median.
+const TRIALS: u64 = 12;
+const DECIDING_TRIALS: u64 = 50;
 /// The first simulated trials. A setting near the target gets more.
 const SIMULATED_TRIALS: u64 = 2000;
 /// Fewer are affordable for a described system or an adaptor.
@@ -85,7 +86,7 @@ pub struct TuneArguments {
     /// How leaders fail
     #[arg(long, value_delimiter = ',', default_value = "kill,pause,partition,slow", value_parser = failure())]
     pub(super) failures: Vec<FailureKind>,
-    /// Leader failures of each kind, for each candidate [default: 25 real ones, or 8 for a description; in simulation, until the result is clear]
+    /// Leader failures of each kind, for each candidate [default: 12 real ones, 50 with --target-outage, 8 for a description; in simulation, until the result is clear]
     #[arg(long)]
     pub(super) trials: Option<u64>,
     /// Simulated failures for each candidate, of all kinds together [default: until the result is clear]
@@ -127,9 +128,9 @@ pub struct TuneArguments {
     /// Whether nodes use PreVote [default: as in the system; in simulation on, unless a description or the metrics say otherwise]
     #[arg(long, value_name = "on|off", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     pub(super) pre_vote: Option<bool>,
-    /// Real clusters at a time; fewer if timeouts are below 150ms, more from 300ms on
-    #[arg(long, default_value_t = 4)]
-    pub(super) jobs: usize,
+    /// Real clusters at a time; fewer if timeouts are below 150ms, more from 300ms on. Too many make outages longer [default: half of the CPUs]
+    #[arg(long)]
+    pub(super) jobs: Option<usize>,
     /// Seed of all random choices
     #[arg(long, default_value_t = 1)]
     pub(super) seed: u64,
@@ -204,7 +205,10 @@ impl TuneArguments {
             self.simulated_trials.is_none_or(|trials| (100..=10_000_000).contains(&trials)),
             "--simulated-trials must be between 100 and 10000000 (hint: --simulated-trials 100000)",
         )?;
-        require((1..=64).contains(&self.jobs), "--jobs must be between 1 and 64 (hint: --jobs 4)")?;
+        require(
+            self.jobs.is_none_or(|jobs| (1..=64).contains(&jobs)),
+            "--jobs must be between 1 and 64 (hint: --jobs 4)",
+        )?;
         require(
             !(self.real && self.steady.0.is_zero()),
             "--real needs time without failures to find false elections (hint: --steady 3s)",
@@ -287,7 +291,11 @@ impl TuneArguments {
         let each = self.simulated_trials.map(|all| all.div_ceil(failures.len() as u64));
         let usual = if self.adaptor.is_some() { ADAPTOR_TRIALS } else { SIMULATED_TRIALS };
         let steady_trials = self.trials.filter(|_| is_simulated_only).unwrap_or(usual);
-        let usual_trials = if system.profile().timing_limits.is_some() { DESCRIBED_TRIALS } else { TRIALS };
+        let usual_trials = match target {
+            _ if limits.is_some() => DESCRIBED_TRIALS,
+            Target::OutageMs(_) => DECIDING_TRIALS,
+            Target::FalseElectionsPerHour(_) => TRIALS,
+        };
         let plan = Plan {
             is_simulated_only,
             group,

@@ -131,7 +131,11 @@ impl Work<'_> {
             seed: self.arguments.seed,
             disks: self.syncs.disk_condition(),
             links: self.plan.network.conditions(nodes),
-            jobs: self.arguments.jobs,
+            // On two cores, four clusters of etcd have outages that are 0.1 s longer than those of two.
+            jobs: self
+                .arguments
+                .jobs
+                .unwrap_or(std::thread::available_parallelism().map_or(1, |cpus| cpus.get().div_ceil(2))),
             folder: self.workplace.to_path_buf(),
             program: std::env::current_exe()?,
             pre_vote: self.arguments.pre_vote,

@@ -158,7 +158,11 @@ pub(super) fn table(tuning: &Tuning) -> Vec<Vec<String>> {
     let header = ["timeout", "heartbeat", "outage p50", "p99", "false elections", "note"];
     let rows = tuning.ascending().into_iter().map(|index| {
         let setting = &tuning.settings[index];
+        // Other rows are simulated, and need not fit a measured one.
+        let is_special =
+            setting.source == Source::Real && tuning.settings.iter().any(|one| one.source != Source::Real);
         let [p50, p99] = [setting.outage_p50_ms, setting.outage_p99_ms].map(duration);
+        let p50 = if is_special { format!("real: {p50}") } else { p50 };
         vec![
             timeout(&setting.timing),
             heartbeat(&setting.timing),

@@ -25,7 +25,9 @@ use crate::parallel::Halt;
 use crate::timing::system_timing;
 
 const STATUS_TIMEOUT: Duration = Duration::from_millis(200);
-const POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// A look at a cluster costs CPU time, and other clusters are electing meanwhile. So there are only so many in the shortest timeout.
+const LOOKS_PER_TIMEOUT: u32 = 40;
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(2);
 /// Some programs take seconds to start.
 const START_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -224,7 +226,7 @@ impl TestCluster {
             if Instant::now() > deadline {
                 return Ok(None);
             }
-            sleep(POLL_INTERVAL).await;
+            sleep(POLL_INTERVAL_MIN.max(self.timing.election_timeout.0 / LOOKS_PER_TIMEOUT)).await;
         }
     }
 
