@@ -82,6 +82,15 @@ fn the_advice_says_what_longer_stalls_change() {
 }
 
 #[test]
+fn a_default_that_is_no_candidate_can_stay_the_advice_under_worse_inputs() {
+    let store = Folder::new();
+    let arguments = "--sim --trials 200 --failures kill --sync 1ms --stall 2ms --candidates 1s..2s --json";
+    let best = json(&tune(store.path(), arguments))["recommendation"].take();
+    let stalls = &best["longer_stalls"]["timing"];
+    assert_eq!((&best["heartbeat_ms"], &stalls["heartbeat_ms"]), (&50.0.into(), &50.0.into()));
+}
+
+#[test]
 fn jitter_and_loss_are_varied_unless_they_are_given() {
     let store = Folder::new();
     let varied = |flags: &str| {

@@ -56,7 +56,8 @@ impl Work<'_> {
         tried: &mut Vec<Results>,
     ) -> Result<Option<Timing>, Error> {
         let mut order = self.plan.candidates.clone();
-        order.extend(self.plan.default.filter(|default| self.plan.is_named && !order.contains(default)));
+        // The recommended setting may be the default or the current one, and so no candidate.
+        order.extend(first.filter(|first| !order.contains(first)));
         order.sort_by(|one, other| one.election_timeout_ms[0].total_cmp(&other.election_timeout_ms[0]));
         if let Target::OutageMs(ms) = self.plan.target {
             // No outage is shorter than the shortest timeout. Without a simulation, the longest one is the better guess.

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::thread;
 use std::time::Duration;
 
-use rafture_measured::{Model, stretched};
+use rafture_measured::{Measurements, Model, stretched};
 use rafture_reports::tune::statistics::share_interval;
 use rafture_reports::tune::{FailureKind, Source, Spread, Steady, Timing};
 use rafture_simulated_node::elections::closed_form::split_vote_share;
@@ -126,7 +126,7 @@ impl<'a> Simulator<'a> {
             work,
             setup,
             takeover_ms,
-            slow_syncs: syncs.clone().filter(|_| files.is_some_and(|all| all.stall_leader())),
+            slow_syncs: syncs.clone().filter(|_| files.is_some_and(Measurements::stall_leader)),
             spikes: varied(spikes, Variation::RoundTrips),
             conditions: Conditions {
                 syncs,

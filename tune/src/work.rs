@@ -131,7 +131,7 @@ impl Work<'_> {
             seed: self.arguments.seed,
             disks: self.syncs.disk_condition(),
             links: self.plan.network.conditions(nodes),
-            // On two cores, four clusters of etcd have outages that are 0.1 s longer than those of two.
+            // Clusters that share a CPU lengthen the outages of each other (`benches/tuning-accuracy.md`).
             jobs: self
                 .arguments
                 .jobs

@@ -130,9 +130,9 @@ rafture · 3 nodes · round trips of 1 ms
 recommended: election timeout 150–300 ms, heartbeat 50 ms
   If processes stall for 100 ms, choose 1000–2000 ms. 1 of 1 check with other seeds met the target.
 
-                           recommended          interval       default
-  median outage, measured       306 ms  290 ms to 321 ms        406 ms
-  p99 outage                    456 ms  447 ms to 465 ms        604 ms
+                           recommended                    interval       default
+  median outage, measured       306 ms            291 ms to 322 ms        406 ms
+  p99 outage                    456 ms            447 ms to 465 ms        604 ms
   false elections           2 per hour  13 per day to 5.1 per hour  1.5 per hour
 
   --heartbeat-interval=50

@@ -146,7 +146,7 @@ fn there_are_no_false_elections_unless_the_network_is_very_bad() {
 #[test]
 fn jitter_and_loss_cause_no_more_elections_than_estimated() {
     for (nodes, pre_vote, tail_ms, loss) in
-        [(3, true, 0, 0.1), (3, false, 0, 0.03), (3, true, 20, 0.0), (5, false, 10, 0.01)]
+        [(3, true, 0, 0.1), (3, false, 0, 0.1), (3, true, 20, 0.0), (5, false, 12, 0.01)]
     {
         let link = LinkSpec { delay: Delay { base_ns: MS, tail_ns: tail_ms * MS }, loss };
         let setup = Setup { pre_vote, ..Setup::uniform(nodes, (100 * MS, 200 * MS), 20 * MS, link) };

@@ -133,7 +133,8 @@ fn the_spikes_behind_the_averages_of_etcd_are_restored() {
     let file = buckets
         .map(|(le, count)| format!("{}_bucket{{le=\"{le}\"}} {count}\n", products::ETCD_ROUND_TRIPS))
         .concat();
-    assert!((1500.0..1700.0).contains(&read("--metrics @0", &[&file]).expect("measurements").longest_ms()));
+    let spikes = read("--metrics @0", &[&file]).expect("measurements").models[0].spikes.clone();
+    assert!((1500e6..1700e6).contains(&spikes.expect("spikes").exceeded_by(0.0)));
 }
 
 #[test]

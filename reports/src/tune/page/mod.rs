@@ -138,7 +138,7 @@ mod tests {
             "<h1>Election timeout 150–300 ms",
             "Outages and false elections of each setting",
             "It has the fewest false elections",
-            "<td class=\"number\">2 per hour",
+            ">2 per hour</td>",
             "1 of 1 check with other seeds met the target",
             r#"<span class="whole">--election-timeout=150</span>"#,
             "All settings",

@@ -13,7 +13,7 @@ pub(super) fn section(tuning: &Tuning, diagnosis: &[String], pictures: &Pictures
     html! {
         header.valid[best.is_some()].invalid[best.is_none()] {
             p.eyebrow {
-                "Election timeouts of " (tuning.system) " · " (tuning.nodes) " nodes · " (tuning.network.description)
+                "Election timeouts of " (tuning.system) " · " (tuning.nodes) " nodes · " (prose(&tuning.network.description))
             }
             @match best {
                 Some(best) => h1 {

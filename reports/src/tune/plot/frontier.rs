@@ -179,8 +179,8 @@ fn paint_names(scene: &mut Scene, panel: &Panel, points: &[Point], target: Targe
         // Settings with the same rate stand in a row, so their names need several lines above it.
         let above = [-14.0, -28.0, -42.0].map(|down| (-width / 2.0, down));
         let beside =
-            [12.0, -width - 12.0].into_iter().flat_map(|right| [-9.0, 17.0].map(|down| (right, down)));
-        let places = above.into_iter().filter(|_| point.is_bound).chain(beside);
+            [-9.0, 17.0, -23.0, 31.0].into_iter().flat_map(|down| [(12.0, down), (-width - 12.0, down)]);
+        let places = above.into_iter().filter(|_| point.is_bound).chain(beside).chain(above);
         let rectangles =
             places.map(|(right, down)| [x + right, y + down - 10.0, x + right + width, y + down + 2.0]);
         let is_free = |one: &[f64; 4]| {
