@@ -1,4 +1,4 @@
-//! The benchmark as data. Each file has one system, its general configuration and its bugs. `docs/track-record.md` has the format.
+//! The benchmark as data. Each file has one system, its general configuration and its bugs. `CONTRIBUTING.md` has the format.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
