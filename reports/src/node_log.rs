@@ -19,7 +19,8 @@ use crate::wording::shortened;
 pub use clock::time_ns;
 
 /// The logs in the folder of a node, each with the name under which its lines are shown. The last is a copy of its own log files.
-const LOGS: [(&str, &str); 3] = [("stderr", "stderr.log"), ("stdout", "stdout.log"), ("file", "files.log")];
+pub(crate) const LOGS: [(&str, &str); 3] =
+    [("stderr", "stderr.log"), ("stdout", "stdout.log"), ("file", "files.log")];
 
 /// At most this many lines of a node are shown.
 const LINES_MAX: usize = 40;

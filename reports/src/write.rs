@@ -167,6 +167,7 @@ mod tests {
         let page = page.replace(r#"xmlns="http://www.w3.org/2000/svg""#, "");
         // Links within the page: times on the axis, and parts of its drawings.
         let page = page.replace(r##"href="#t="##, "").replace("url(#fade)", "").replace("url(#arrow)", "");
+        let page = page.replace(r#"href="counterexample.html""#, "").replace(r#"href="nodes/"#, "");
         for outside in ["http://", "https://", "src=", "href=", "url(", "@import", "<link"] {
             assert!(!page.contains(outside), "the page contains `{outside}`");
         }

@@ -219,7 +219,7 @@ fn oracle(results: &Results) -> Option<String> {
 }
 
 /// The command of a run without seed, store and name, in which comparable runs differ.
-fn recipe(command: &str) -> String {
+pub(crate) fn recipe(command: &str) -> String {
     let differs =
         |part: &&str| ["seed ", "store ", "name ", "keep "].iter().any(|flag| part.starts_with(flag));
     command.split(" --").filter(|part| !differs(part)).collect::<Vec<&str>>().join(" --")

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use rusqlite::{Connection, ErrorCode, OptionalExtension, TransactionBehavior};
 
-pub(crate) use facts::State;
+pub(crate) use facts::{State, recipe};
 pub(crate) use query::{Filter, Listing, Row, Sample, Setting};
 
 use crate::store::{is_run, note_created, subfolders};

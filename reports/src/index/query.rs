@@ -1,6 +1,6 @@
 //! The queries of the pages: lists with filters, the values of the filters, single runs, and the runs of a trend.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rusqlite::types::{ToSql, Value as SqlValue};
 use rusqlite::{OptionalExtension, Params, params_from_iter};
@@ -32,7 +32,8 @@ pub(crate) type Filter = BTreeMap<String, String>;
 /// All filters with their conditions. Each `?` is the value.
 const FILTERS: [(&str, &str); 9] = [
     ("system", "system = ?"),
-    ("workload", "workload = ?"),
+    // One of the workloads of a run.
+    ("workload", "instr(',' || workload || ',', ',' || ? || ',') > 0"),
     // A kind of fault, or `none` for runs without faults.
     ("fault", "iif(? = 'none', faults = '', instr(',' || faults || ',', ',' || ? || ',') > 0)"),
     // A verdict, `unfinished` or `unreadable`.
@@ -187,7 +188,13 @@ impl Index {
             column => (column, "runs"),
         };
         let sql = format!("SELECT DISTINCT {column} FROM {table} WHERE {column} IS NOT NULL ORDER BY 1");
-        self.rows(&sql, [], |row| row.get(0))
+        let all: Vec<String> = self.rows(&sql, [], |row| row.get(0))?;
+        if filter != "workload" {
+            return Ok(all);
+        }
+        Ok(Vec::from_iter(BTreeSet::from_iter(
+            all.iter().flat_map(|list| list.split(',').map(str::to_owned)),
+        )))
     }
 
     /// The settings of all runs with comparable figures, the most frequent first.

@@ -40,9 +40,9 @@ pub(super) fn section(results: &Results, span: Option<ViolationSpan>) -> Markup 
                 @if let Some(span) = span {
                     p.ways { a href=(overview::link_around(span.from_ns, span.until_ns)) { "Show the violation on the time axis" } }
                 }
-                // Not a link, because this page may have been sent to someone without the other file.
+                // The link has the name of the file, because this page may have been sent to someone without it.
                 @if !failures.is_empty() {
-                    p.note { "The file " code { (COUNTEREXAMPLE) } " in the folder of the run shows the whole history around the violation." }
+                    p.note { "The file " a href=(COUNTEREXAMPLE) { (COUNTEREXAMPLE) } " in the folder of the run shows the whole history around the violation." }
                 }
             }
         }

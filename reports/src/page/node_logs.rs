@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use rafture_checker::verdict::Verdict;
 
 use super::report::ReportPage;
-use crate::node_log::{Line, NodeLog};
+use crate::node_log::{LOGS, Line, NodeLog};
 use crate::wording;
 
 /// With more lines in total, the lists are closed at first.
@@ -25,10 +25,19 @@ pub(super) fn section(page: &ReportPage<'_>) -> Markup {
             section {
                 h2 { (title) }
                 @for log in page.logs { (node(log, is_open(log))) }
-                p.note { "The folder " code { "nodes/" } " of the run has the complete logs." }
+                @if page.logs.iter().any(|log| files(log).next().is_some()) { p.note {
+                    "Complete logs:"
+                    @for log in page.logs { @for file in files(log) { " " a href={ "nodes/" (file) } { (file) } } }
+                } }
             }
         }
     }
+}
+
+/// The files below `nodes/` that its lines come from.
+fn files(log: &NodeLog) -> impl Iterator<Item = String> {
+    let quoted = LOGS.into_iter().filter(|(source, _)| log.lines.iter().any(|line| line.source == *source));
+    quoted.map(|(_, file)| format!("{}/{file}", log.node))
 }
 
 fn node(log: &NodeLog, is_open: bool) -> Markup {
@@ -54,5 +63,21 @@ fn row(line: &Line) -> Markup {
             span.source { (line.source) }
             span.line { (line.text) }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_files_that_have_lines_are_linked() {
+        let line = |source| Line { time_ns: None, source, text: String::new() };
+        let log = NodeLog {
+            node: "n2".into(),
+            lines: ["trace", "stderr", "stderr"].map(line).into(),
+            is_cut: false,
+        };
+        assert_eq!(Vec::from_iter(files(&log)), ["n2/stderr.log"]);
     }
 }

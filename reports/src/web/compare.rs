@@ -10,9 +10,10 @@ use maud::{Markup, html};
 use super::frame::{self, parameter};
 use super::run_page::missing;
 use super::{Parameters, Server, Shared, blocking};
+use crate::index::recipe;
 use crate::page::Column::{Number, Text};
 use crate::page::table;
-use crate::recovery_time::{RecoveryTimes, Summary};
+use crate::recovery_time::{RecoveryTimes, Summary, supports};
 use crate::results::Results;
 use crate::store::RunFolder;
 use crate::wording;
@@ -32,9 +33,14 @@ pub(super) async fn page(State(server): Shared, Query(query): Parameters) -> Res
                 Err(response) => return Ok(*response),
             }
         }
+        // The list has the newer run first, and a change is read from old to new.
+        if parameter(&query, "a").is_none() && both[0].1.started_at > both[1].1.started_at {
+            both.reverse();
+        }
         let (a, b) = (&both[0], &both[1]);
         let content = html! {
             h1.plain { "Comparison of two runs" }
+            @for doubt in doubts(&a.1, &b.1) { p.warning role="note" { (doubt) } }
             (facts(a, b))
             (figures(&a.1, &b.1))
             p.note { "The ratio is the second run divided by the first. Equal runs also differ randomly; the page “Trends” shows which changes are significant." }
@@ -68,6 +74,18 @@ fn read(server: &Server, path: &str) -> Result<Results, Box<Response>> {
     })
 }
 
+/// Why a difference may not be one of the system.
+fn doubts(a: &Results, b: &Results) -> Vec<String> {
+    let disturbed =
+        [("first", a), ("second", b)].into_iter().filter(|(_, run)| run.is_overloaded() || run.has_images());
+    let disturbed = disturbed.map(|(which, _)| {
+        format!("An overloaded machine or crash images have disturbed the {which} run, so its times may be too long.")
+    });
+    let differ =
+        "The runs have different flags, so their figures can differ without any change of the system.";
+    disturbed.chain((recipe(&a.command) != recipe(&b.command)).then(|| differ.into())).collect()
+}
+
 fn facts((a_path, a): &(String, Results), (b_path, b): &(String, Results)) -> Markup {
     let label =
         |results: &Results, name: &str| results.labels.get(name).cloned().unwrap_or_else(|| "–".to_owned());
@@ -82,6 +100,7 @@ fn facts((a_path, a): &(String, Results), (b_path, b): &(String, Results)) -> Ma
         ("commit", label(a, "commit"), label(b, "commit")),
         ("started", frame::date(Some(&a.started_at)), frame::date(Some(&b.started_at))),
         ("time limit", format!("{} s", a.time_limit_s), format!("{} s", b.time_limit_s)),
+        ("flags", recipe(&a.command), recipe(&b.command)),
     ];
     let rows = html! {
         tr { td { "run" } @for path in [a_path, b_path] { td { a href=(frame::run_url(path)) { (path) } } } td {} }
@@ -99,11 +118,16 @@ fn figures(a: &Results, b: &Results) -> Markup {
     let mut durations = Vec::new();
     let operations: BTreeSet<&String> = a.latency.keys().chain(b.latency.keys()).collect();
     for f in operations {
-        durations.extend([
-            (format!("latency p50, {f}"), both(&|run| Some(run.latency.get(f)?.p50_ms))),
-            (format!("latency p99, {f}"), both(&|run| Some(run.latency.get(f)?.p99_ms))),
-            (format!("latency p99.9, {f}"), both(&|run| Some(run.latency.get(f)?.p999_ms))),
-        ]);
+        for (place, (name, part)) in [("p50", 0.5), ("p99", 0.99), ("p99.9", 0.999)].into_iter().enumerate() {
+            let values = both(&|run| {
+                let latency = run
+                    .latency
+                    .get(f)
+                    .filter(|_| run.operations.get(f).is_some_and(|count| supports(count.ok, part)))?;
+                Some([latency.p50_ms, latency.p99_ms, latency.p999_ms][place])
+            });
+            durations.extend((values != [None; 2]).then(|| (format!("latency {name}, {f}"), values)));
+        }
     }
     let columns = [Text("figure"), Number("first run"), Number("second run"), Number("ratio")];
     let per_second = |value| format!("{} ok/s", wording::rate(Some(value)));

@@ -5,10 +5,12 @@ use axum::response::{IntoResponse, Response};
 use maud::{Markup, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use crate::page::{self, STYLE};
+use crate::page::{self, SCRIPT, STYLE};
 
 /// The characters that an address cannot have as they are, by RFC 3986.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+/// The script that copies commands.
+pub(super) const SCRIPT_ADDRESS: &str = "/report.js";
 /// The pages that every page links to.
 const PAGES: [(&str, &str); 4] =
     [("/", "Runs"), ("/nights", "Nights"), ("/tunings", "Tunings"), ("/trends", "Trends")];
@@ -52,6 +54,10 @@ pub(super) fn failure(status: StatusCode, why: &str) -> Response {
 pub(super) async fn style() -> Response {
     let style = format!("{STYLE}\n{}", include_str!("web.css"));
     ([(header::CONTENT_TYPE, "text/css; charset=utf-8")], style).into_response()
+}
+
+pub(super) async fn script() -> Response {
+    ([(header::CONTENT_TYPE, "text/javascript; charset=utf-8")], SCRIPT).into_response()
 }
 
 /// `text` encoded as one part of a path, or as a value in a query.

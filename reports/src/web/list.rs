@@ -1,11 +1,11 @@
-//! The list of all runs, newest first, with filters. The address of the page contains the filters.
+//! The first page: the latest nights, and the list of all runs, newest first, with filters. The address of the page contains the filters.
 
 use axum::extract::{Query, State};
 use axum::response::Response;
 use maud::{Markup, html};
 
 use super::frame::{self, encoded, parameter};
-use super::{Parameters, Server, Shared, blocking, live};
+use super::{Parameters, Server, Shared, blocking, live, nights};
 use crate::index::{Filter, Listing, Row, State as RunState};
 use crate::page::Column::{Number, Text};
 use crate::page::{recovery_cells, table};
@@ -31,8 +31,11 @@ pub(super) async fn page(State(server): Shared, Query(query): Parameters) -> Res
             let choices = SELECTS.map(|name| index.choices(name)).into_iter().collect::<Result<Vec<_>, _>>()?;
             Ok((index.list(&filter, (number - 1) * PAGE, PAGE)?, choices))
         })?;
+        let nights = query.is_empty().then(|| nights::latest(&server)).flatten();
         let content = html! {
-            (heading(&listing))
+            h1.plain { @if nights.is_some() { "Nights and runs" } @else { "Runs" } }
+            @if let Some(nights) = nights { (nights) h2 { "Runs" } }
+            (tally(&listing))
             (form(&filter, &choices))
             @if listing.rows.is_empty() {
                 p.lead { @if listing.total() == 0 { "No run matches these filters." } @else { "There are no more runs." } }
@@ -46,9 +49,8 @@ pub(super) async fn page(State(server): Shared, Query(query): Parameters) -> Res
     .await
 }
 
-fn heading(listing: &Listing) -> Markup {
+fn tally(listing: &Listing) -> Markup {
     html! {
-        h1.plain { "Runs" }
         p.tally {
             b { (counted(listing.total(), "run")) }
             @for (verdict, count) in &listing.tally {
@@ -84,7 +86,8 @@ fn select(name: &str, chosen: Option<&String>, choices: &[String]) -> Markup {
     html! {
         label {
             span { (name) }
-            select name=(name) {
+            // After Back, a browser would otherwise show the later choice above the earlier list.
+            select name=(name) autocomplete="off" {
                 option value="" { "any" }
                 @if name == "fault" { option selected[chosen.is_some_and(|chosen| chosen == "none")] { "none" } }
                 @for choice in choices.iter().chain(other) {

@@ -1,7 +1,7 @@
 //! `rafture serve`: the store in a browser.
 //!
-//! The server only reads, and only files inside the store. The one file that it writes is the index. Only the live page needs
-//! JavaScript: it requests its content again every second.
+//! The server only reads, and only files inside the store. The one file that it writes is the index. JavaScript copies commands,
+//! and makes the live page request its content again every second.
 //!
 //! `guard` decides which requests are allowed, and `frame` is common to all pages. The pages are `list`, `run_page`, `files`,
 //! `trends`, `compare`, `nights`, `tunings` and `live`. `chart` draws for several of them.
@@ -144,6 +144,7 @@ fn router(server: Arc<Server>) -> Router {
         .route("/live/{name}/{run}/", get(live::page))
         .route("/live/{name}/{run}/state", get(live::state))
         .route("/style.css", get(frame::style))
+        .route(frame::SCRIPT_ADDRESS, get(frame::script))
         .route("/live.js", get(live::script))
         .fallback(async || frame::failure(StatusCode::NOT_FOUND, "This page does not exist."))
         .layer(axum::middleware::from_fn_with_state(server.clone(), guard::guard))

@@ -12,8 +12,12 @@ use crate::campaign::Night;
 use crate::campaign::failures::Status;
 use crate::migrate::File;
 use crate::page::Column::{Number, Text};
-use crate::page::table;
+use crate::page::{prose, table};
 use crate::store::subfolders;
+
+/// The nights on the first page, and the new failures that a row names.
+const LATEST: usize = 5;
+const NAMED_MAX: usize = 3;
 
 /// A night in the list. It has no summary if it is still active or damaged.
 struct Listed {
@@ -24,24 +28,34 @@ struct Listed {
 
 pub(super) async fn page(State(server): Shared) -> Response {
     blocking(move || {
-        let nights = nights(&server);
-        let columns = [
-            Text("night"),
-            Text("campaign"),
-            Text("verdict"),
-            Number("runs"),
-            Number("failed"),
-            Number("causes"),
-            Number("new causes"),
-        ];
+        let nights = nights(&server, LISTED_MAX);
         let content = html! {
             h1.plain { "Nights" }
             @if nights.is_empty() { p.lead { "There is no night yet. Start one with " code { "rafture campaign FILE.toml" } "." } }
-            @else { (table("Nights", &columns, &html! { @for night in &nights { (row(night)) } })) }
+            @else { (list(&nights)) }
         };
         Ok(frame::page("Nights", "/nights", &content))
     })
     .await
+}
+
+/// For the first page; `None` without any night.
+pub(super) fn latest(server: &Server) -> Option<Markup> {
+    let nights = nights(server, LATEST);
+    (!nights.is_empty()).then(|| html! { h2 { "Latest nights" } (list(&nights)) })
+}
+
+fn list(nights: &[Listed]) -> Markup {
+    let columns = [
+        Text("night"),
+        Text("campaign"),
+        Text("verdict"),
+        Number("runs"),
+        Number("failed"),
+        Number("causes"),
+        Text("new failures"),
+    ];
+    table("Nights", &columns, &html! { @for night in nights { (row(night)) } })
 }
 
 pub(super) async fn night(State(server): Shared, extract::Path((name, night)): Names) -> Response {
@@ -52,7 +66,7 @@ pub(super) async fn night(State(server): Shared, extract::Path((name, night)): N
             return Ok(frame::failure(StatusCode::NOT_FOUND, &why));
         };
         let content = summary.content(&|run| format!("{}report.html", frame::run_url(run)));
-        Ok(frame::page(&format!("{name} {night}"), "", &content))
+        Ok(frame::with_script(&format!("{name} {night}"), "", &content, Some(frame::SCRIPT_ADDRESS)))
     })
     .await
 }
@@ -74,31 +88,37 @@ pub(super) async fn coverage(
 }
 
 fn row(listed: &Listed) -> Markup {
+    let address = format!("/night/{}/{}/", encoded(&listed.name), encoded(&listed.night));
     html! {
         tr {
-            td { a href=(format!("/night/{}/{}/", encoded(&listed.name), encoded(&listed.night))) { (listed.night) } }
+            td { a href=(address) { (listed.night) } }
             td { (listed.name) }
             @match &listed.summary {
-                Some(summary) => (cells(summary)),
+                Some(summary) => (cells(summary, &address)),
                 None => td colspan="5" { "active or not readable" },
             }
         }
     }
 }
 
-fn cells(night: &Night) -> Markup {
+fn cells(night: &Night, address: &str) -> Markup {
     let groups = night.groups();
-    let new = groups.iter().filter(|group| group.status == Some(Status::New)).count();
+    let new =
+        Vec::from_iter(groups.iter().enumerate().filter(|(_, group)| group.status == Some(Status::New)));
     html! {
         td { (frame::verdict(&night.verdict.to_string())) }
         td.number { (night.entries.len()) @if night.entries.len() < night.share { " of " (night.share) } }
         td.number { (night.entries.iter().filter(|entry| entry.is_failure()).count()) }
         td.number { (groups.len()) }
-        td.number { @if night.before.is_some() { (new) } @else { "–" } }
+        td.failures {
+            @for (number, group) in new.iter().take(NAMED_MAX) { a href={ (address) "#cause-" (number) } { (prose(&group.title)) } }
+            @if new.len() > NAMED_MAX { small { "and " (new.len() - NAMED_MAX) " more" } }
+            @if new.is_empty() { "none" }
+        }
     }
 }
 
-fn nights(server: &Server) -> Vec<Listed> {
+fn nights(server: &Server, most: usize) -> Vec<Listed> {
     let names = subfolders(&server.store).unwrap_or_default().into_iter();
     let nights = names.flat_map(|name| {
         let nights = server.folder(&name, "nights").and_then(|nights| subfolders(&nights).ok());
@@ -107,7 +127,7 @@ fn nights(server: &Server) -> Vec<Listed> {
     let mut nights: Vec<(String, String)> = nights.collect();
     // By default, the name of a night starts with its time.
     nights.order_by(|a, b| b.0.cmp(&a.0).then_with(|| a.1.cmp(&b.1)));
-    nights.truncate(LISTED_MAX);
+    nights.truncate(most);
     let listed =
         |(night, name): (String, String)| Listed { summary: summary(server, &name, &night), name, night };
     nights.into_iter().map(listed).collect()

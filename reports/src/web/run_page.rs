@@ -44,7 +44,7 @@ pub(super) async fn page(State(server): Shared, extract::Path((name, run)): Name
             (plots(folder))
             (files(folder))
         };
-        Ok(frame::page(path, "", &content))
+        Ok(frame::with_script(path, "", &content, Some(frame::SCRIPT_ADDRESS)))
     })
     .await
 }

@@ -72,9 +72,9 @@ pub(super) async fn page(State(server): Shared, Query(query): Parameters) -> Res
                 None => p.lead { "There are no runs to compare. A trend needs runs with the verdict valid or unknown, without crash images, on a machine that was not overloaded." },
                 Some(_) => {
                     p.note {
-                        (wording::grouped(samples.len() as u64)) " runs of " (points.len()) " " (unit(&points))
+                        (wording::counted(samples.len() as u64, "run")) " of " (period(&points))
                         ". Each point is the median of its runs, and the bar behind it their range."
-                        @if overloaded > 0 { " " (overloaded) " runs are missing because of crash images or an overloaded machine." }
+                        @if overloaded > 0 { " Left out because of crash images or an overloaded machine: " (wording::counted(overloaded, "run")) "." }
                     }
                     @for figure in &FIGURES { (section(figure, &points)) }
                     @if samples.iter().any(|run| run.recovery_time_count.is_none()) {
@@ -149,12 +149,13 @@ fn points(samples: &[Sample]) -> Vec<Point<'_>> {
     points
 }
 
-fn unit(points: &[Point<'_>]) -> &'static str {
-    match (points.iter().any(|point| point.is_commit), points.iter().all(|point| point.is_commit)) {
-        (_, true) => "commits",
-        (false, false) => "days",
-        (true, false) => "commits, and days of runs without a commit",
-    }
+/// `3 commits`, `1 day`.
+fn period(points: &[Point<'_>]) -> String {
+    let commits = points.iter().filter(|point| point.is_commit).count() as u64;
+    let parts = [(commits, "commit"), (points.len() as u64 - commits, "day")]
+        .into_iter()
+        .filter(|(count, _)| *count > 0);
+    Vec::from_iter(parts.map(|(count, unit)| wording::counted(count, unit))).join(" and ")
 }
 
 fn section(figure: &Figure, points: &[Point<'_>]) -> Markup {

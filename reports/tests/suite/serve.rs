@@ -525,6 +525,39 @@ fn trends_mark_a_slower_recovery_and_comparisons_give_ratios() {
     assert_eq!(served.get("/compare").status, 400);
 }
 
+#[test]
+fn a_comparison_goes_from_the_older_run_to_the_newer_and_names_its_doubts() {
+    let served = Served::new(None);
+    let mut newer = results(9, "valid");
+    (newer["throughput"], newer["command"]) = (json!(1000.0), json!("rafture run --rate 5"));
+    newer["lateness"] = json!({"p99_ms": 900.0, "max_ms": 900.0});
+    put(served.store.path(), "register/20260724T091509-9", "results.json", newer.to_string());
+    let compared =
+        |new: &str| served.get(&format!("/compare?run=register/{new}&run=register/20260724T091500-0")).text();
+    let (page, twin) = (compared("20260724T091509-9"), compared("20260724T091501-1"));
+    for text in ["0.25×", "disturbed the second run", "different flags"] {
+        assert!(page.contains(text) && !twin.contains(text), "{text}: {page}");
+    }
+    assert!(!page.contains("p99.9, read"), "ten reads have no such quantile: {page}");
+}
+
+#[test]
+fn the_filter_finds_a_workload_in_a_mix() {
+    let served = Served::new(None);
+    let mut mixed = results(9, "valid");
+    mixed["workload"] = json!("cas-register,bank");
+    put(served.store.path(), "mixed/20260724T091509-9", "results.json", mixed.to_string());
+    let has = |workload: &str| served.get(&format!("/?workload={workload}")).text().contains("/run/mixed/");
+    // The index follows the folders with a delay.
+    let deadline = Instant::now() + Duration::from_secs(20);
+    while !has("bank") {
+        assert!(Instant::now() < deadline, "the run is listed");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    assert!(has("cas-register") && !has("register"));
+    assert!(served.get("/").text().contains(r#"<option value="bank">"#));
+}
+
 /// A night as a campaign writes it. The texts of its only run look like markup.
 fn night(verdict: &str) -> Value {
     let cause = json!({"system": "rafture", "oracle": "linearizability", "anomaly": MARK, "fault": "kill"});
@@ -549,7 +582,12 @@ fn nights_are_listed_and_shown_but_not_outside_the_store() {
     let list = served.get("/nights").text();
     assert!(list.contains(r#"href="/night/nightly/tonight/""#) && list.contains("invalid"), "{list}");
     assert!(list.contains("active or not readable"), "{list}");
+    let has_night = |path| served.get(path).text().contains("/night/nightly/tonight/");
+    assert_eq!(["/", "/?verdict=valid"].map(has_night), [true, false]);
     let shown = served.get("/night/nightly/tonight/");
+    assert!(
+        shown.text().contains(r#"src="/report.js""#) && served.get("/report.js").text().contains("data-copy")
+    );
     assert_eq!(shown.status, 200);
     let page = shown.text();
     assert!(page.contains(r#"href="/run/nightly/20260724T091500-1/report.html""#), "{page}");
