@@ -273,7 +273,7 @@ impl TuneArguments {
             (Some(Span(outage)), _) => Target::OutageMs(milliseconds(outage)),
             (None, rate) => Target::FalseElectionsPerHour(rate.unwrap_or(1.0 / 24.0)),
         };
-        let highest_ms = limits.map_or(f64::INFINITY, |limits| milliseconds(limits.shortest.1));
+        let highest_ms = limits.map(|limits| milliseconds(limits.shortest.1));
         let floor =
             Floor::new(vendor, network.round_trip_ms_max(), measurements.as_ref(), target, highest_ms);
         let timing = |range: &Range| candidates::timing(&*system, self.heartbeat, *range);
@@ -289,7 +289,10 @@ impl TuneArguments {
         let failures: Vec<FailureKind> =
             FailureKind::ALL.into_iter().filter(|failure| self.failures.contains(failure)).collect();
         let each = self.simulated_trials.map(|all| all.div_ceil(failures.len() as u64));
-        let usual = if self.adaptor.is_some() { ADAPTOR_TRIALS } else { SIMULATED_TRIALS };
+        // The cost of a trial grows with the square of the nodes.
+        let affordable = (SIMULATED_TRIALS * NODES.pow(2) as u64 / network.nodes().pow(2) as u64)
+            .clamp(ADAPTOR_TRIALS, SIMULATED_TRIALS);
+        let usual = if self.adaptor.is_some() { ADAPTOR_TRIALS } else { affordable };
         let steady_trials = self.trials.filter(|_| is_simulated_only).unwrap_or(usual);
         let usual_trials = match target {
             _ if limits.is_some() => DESCRIBED_TRIALS,

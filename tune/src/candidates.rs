@@ -7,7 +7,7 @@ use rafture_reports::tune::Timing;
 use rafture_workloads::systems::{self, System};
 
 use crate::error::{Error, require};
-use crate::limits::{Floor, TIMEOUT_MS_MAX, two_digits};
+use crate::limits::{Floor, two_digits};
 use crate::timing::{milliseconds, reported_timing};
 
 /// Each timeout of the ladder is this many times the one before.
@@ -15,8 +15,6 @@ const STEP: f64 = 1.5;
 /// The ladder begins at this timeout, or at this many round trips. Below them, hardly any leader is stable.
 const LOWEST_MS: f64 = 12.0;
 const LOWEST_ROUND_TRIPS: f64 = 2.5;
-/// It ends here if the system has no limit of its own.
-const HIGHEST_MS: f64 = 300_000.0;
 
 /// Timings in ascending order. One of them is the shortest that may be recommended.
 pub(super) fn ladder(
@@ -25,8 +23,7 @@ pub(super) fn ladder(
     floor: Floor,
 ) -> Result<Vec<Timing>, Error> {
     let limits = system.profile().timing_limits.map(|limits| limits.shortest);
-    let open = [0.0, floor.vendor.map_or(HIGHEST_MS, |_| TIMEOUT_MS_MAX)];
-    let [lowest, highest] = limits.map_or(open, |limits| [limits.0, limits.1].map(milliseconds));
+    let [lowest, highest] = [limits.map_or(0.0, |limits| milliseconds(limits.0)), floor.highest_ms];
     let first = LOWEST_MS.max(LOWEST_ROUND_TRIPS * floor.round_trip_ms).min(floor.ms());
     let lows = (-25..30).map(|step| two_digits(floor.ms().max(LOWEST_MS) * STEP.powi(step), f64::round));
     let rung = |low_ms: f64| {

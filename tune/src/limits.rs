@@ -16,8 +16,10 @@ const UNSEEN_FACTOR: f64 = 2.0;
 const RETRANSMISSION_MS: f64 = 200.0;
 /// Up to this share of an election timeout passes before a heartbeat is even sent.
 const HEARTBEAT_SHARE: f64 = 1.0 / 3.0;
-/// No default range begins higher, because etcd accepts no longer timeout.
-pub(crate) const TIMEOUT_MS_MAX: f64 = 50_000.0;
+/// No default range begins higher for a known system, because etcd accepts no longer timeout.
+const TIMEOUT_MS_MAX: f64 = 50_000.0;
+/// The same for other systems.
+const OTHER_TIMEOUT_MS_MAX: f64 = 300_000.0;
 
 /// What keeps the shortest election timeout up, unless the user asks for less.
 #[derive(Clone, Copy)]
@@ -29,7 +31,7 @@ pub(crate) struct Floor {
     /// Files that show no packet loss do not rule it out. It is too rare for a simulation, so it is a limit.
     assumes_loss: bool,
     /// The highest value that the system accepts.
-    highest_ms: f64,
+    pub(crate) highest_ms: f64,
 }
 
 impl Floor {
@@ -38,7 +40,7 @@ impl Floor {
         round_trip_ms: f64,
         measurements: Option<&Measurements>,
         target: Target,
-        highest_ms: f64,
+        highest_ms: Option<f64>,
     ) -> Floor {
         let unseen_ms = match (measurements, target) {
             (Some(all), Target::FalseElectionsPerHour(per_hour)) => {
@@ -47,7 +49,8 @@ impl Floor {
             _ => 0.0,
         };
         let assumes_loss = measurements.is_some_and(|all| all.loss.is_none_or(|loss| loss == 0.0));
-        Floor { vendor, round_trip_ms, unseen_ms, assumes_loss, highest_ms: highest_ms.min(TIMEOUT_MS_MAX) }
+        let highest_ms = highest_ms.unwrap_or(vendor.map_or(OTHER_TIMEOUT_MS_MAX, |_| TIMEOUT_MS_MAX));
+        Floor { vendor, round_trip_ms, unseen_ms, assumes_loss, highest_ms }
     }
 
     fn guidance_ms(self) -> f64 {
@@ -140,7 +143,7 @@ mod tests {
         let floor = |loss| {
             let mut files = Measurements::default();
             files.loss = loss;
-            Floor::new(None, 30.0, Some(&files), Target::FalseElectionsPerHour(1.0), TIMEOUT_MS_MAX)
+            Floor::new(None, 30.0, Some(&files), Target::FalseElectionsPerHour(1.0), None)
         };
         assert_eq!([None, Some(0.0), Some(0.01)].map(|loss| floor(loss).ms().round()), [390.0, 390.0, 300.0]);
         assert!(floor(None).reason().ends_with("(the time to retransmit a lost heartbeat)"));

@@ -107,7 +107,7 @@ impl Work<'_> {
             return configuration(name, tell(&system_timing(timing)), |_| TWO_ROUNDS.into());
         };
         let round_trip_ms = self.plan.network.round_trip_ms_max();
-        let floor_ms = Floor::new(Some(vendor), round_trip_ms, None, self.plan.target, f64::INFINITY).ms();
+        let floor_ms = Floor::new(Some(vendor), round_trip_ms, None, self.plan.target, None).ms();
         let guided = vendor.scaled(floor_ms.max(timing.election_timeout_ms[0]));
         let misses_target =
             matches!(self.plan.target, Target::OutageMs(ms) if guided.election_timeout_ms[1] > ms);

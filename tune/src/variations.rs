@@ -7,6 +7,7 @@ use rafture_reports::tune::{LongerStalls, Timing, WhatIf, duration};
 
 use crate::Error;
 use crate::network::Network;
+use crate::progress::Progress;
 use crate::timing::milliseconds;
 use crate::work::Work;
 
@@ -93,8 +94,11 @@ impl Work<'_> {
 
     /// The variation that moves the advice farthest comes first.
     pub(super) fn what_if(&self, best: &Timing) -> Result<Vec<(Variation, WhatIf)>, Error> {
-        let mut all = Vec::new();
-        for (variation, condition) in self.variations() {
+        let (mut all, variations) = (Vec::new(), self.variations());
+        let (count, progress) =
+            (variations.len() as u64, (!variations.is_empty()).then(|| Progress::start("worse inputs")));
+        for (variation, condition) in variations {
+            progress.iter().for_each(|progress| progress.show(all.len() as u64, count));
             let mut tried = Vec::new();
             let timing = self.walk(Some(best), Some(variation), &mut tried)?;
             let own = match tried.into_iter().find(|results| results.timing == *best) {
