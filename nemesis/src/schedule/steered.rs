@@ -158,10 +158,19 @@ impl Tour {
         self.avoided.iter().any(|one| one.covers(&(*fault).into()))
     }
 
-    /// The number of the sequences of a situation. It is 0 if none is possible with these nodes and faults.
-    pub fn choices(&self, situation: Situation) -> usize {
-        let all = SEQUENCES.iter().filter(|sequence| sequence.0 == situation);
-        self.attempts(situation, situation.spec()).map_or(0, |_| all.count())
+    /// The numbers of the sequences of a situation that are possible with these nodes and faults.
+    pub fn choices(&self, situation: Situation) -> Vec<usize> {
+        let ((mut all, random), effort) =
+            (ranked(situation, self.seed), Effort { compaction: Compaction::ByItself, writes: None });
+        all.retain(|&number| {
+            self.expand(&SEQUENCES[number], situation.spec(), effort, random.clone()).is_some()
+        });
+        all
+    }
+
+    /// The one of these [`Tour::choices`] that the first visit takes if the tour has this seed.
+    pub fn first_choice(situation: Situation, choices: &[usize], seed: u64) -> Option<usize> {
+        ranked(situation, seed).0.into_iter().find(|number| choices.contains(number))
     }
 
     /// The longest time for one visit of each situation.
@@ -217,18 +226,15 @@ impl Tour {
     pub(super) fn attempts(&self, situation: Situation, entry: FaultSpec) -> Result<Visit, String> {
         let writes = entry.count();
         let scoped = |spec: FaultSpec| FaultSpec { kind: spec.kind.within(entry.kind.scope()), ..spec };
-        let mut own =
-            Vec::from_iter(SEQUENCES.iter().zip(0..).filter(|(sequence, _)| sequence.0 == situation));
-        let mut random = ChaCha8Rng::seed_from_u64(self.seed);
-        random.set_stream(1 + own[0].1 as u64);
-        own.shuffle(&mut random);
+        let (own, mut random) = ranked(situation, self.seed);
+        let own = Vec::from_iter(own.into_iter().map(|number| &SEQUENCES[number]));
         let drawn = COMPACTIONS[random.random_range(0..COMPACTIONS.len())];
         let first = Effort { compaction: writes.map_or(drawn, |_| Compaction::Restart), writes };
         let second = Effort {
             compaction: Compaction::Restart,
             writes: Some(RETRY_FACTOR * writes.unwrap_or(USUAL_WRITES)),
         };
-        let visit = |&(sequence, _): &(&Sequence, usize)| {
+        let visit = |sequence: &&Sequence| {
             let mut attempts =
                 vec![self.expand(sequence, scoped(situation.spec()), first, random.clone())?];
             if self.has_retries && situation.needs_snapshot() {
@@ -237,9 +243,9 @@ impl Tour {
             Some(attempts)
         };
         own.iter().find_map(visit).ok_or_else(|| {
-            let steps = own.iter().flat_map(|(sequence, _)| &sequence.1).flat_map(Step::alternatives).flatten();
+            let steps = own.iter().flat_map(|sequence| &sequence.1).flat_map(Step::alternatives).flatten();
             let kinds = BTreeSet::from_iter(steps.filter(|spec| !spec.steers()).map(|spec| spec.kind.to_string()));
-            let nodes = own.iter().map(|(sequence, _)| sequence.nodes_min()).min().unwrap_or_default();
+            let nodes = own.iter().map(|sequence| sequence.nodes_min()).min().unwrap_or_default();
             let (spec, kinds) = (situation.spec(), Vec::from_iter(kinds).join(","));
             format!("`{spec}` is not possible with these nodes and faults (hint: --nodes {nodes} --faults {spec},{kinds})")
         })
@@ -354,6 +360,15 @@ impl Effort {
             _ => fault,
         }
     }
+}
+
+/// The numbers of the sequences of a situation in the order of this seed, and the source of the further choices.
+fn ranked(situation: Situation, seed: u64) -> (Vec<usize>, ChaCha8Rng) {
+    let mut own = Vec::from_iter((0..SEQUENCES.len()).filter(|&number| SEQUENCES[number].0 == situation));
+    let mut random = ChaCha8Rng::seed_from_u64(seed);
+    random.set_stream(1 + own[0] as u64);
+    own.shuffle(&mut random);
+    (own, random)
 }
 
 /// A kind allows all its shapes. Only `partition:clients` must be named, because it needs more of the machine.

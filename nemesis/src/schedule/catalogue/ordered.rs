@@ -356,6 +356,12 @@ pub(super) const ORDERED: &[(Situation, &[Line])] = &[
         wait("writes=20ops"), start("crash-point:start@n2"), at_ms(700), HEAL_ALL, wait("recovery"), brief("transfer|else@n2"),
         THEN, wait("writes=10ops"),
     ]),
+    // A sync fails, and its data is lost. The node may stop, but it must not acknowledge that data. It restarts, and leads with what it has.
+    (DISK_FAILS, &[
+        wait("writes"), start("io-error:sync|io-error:sync|io-error:write@n2"), wait("write-burst=15ops"), wait("writes=3ops"),
+        at_ms(100), heal("io-error"), wait("writes"), brief("kill@n2"), THEN, wait("recovery"), brief("transfer|else@n2"),
+        THEN, wait("writes=10ops"),
+    ]),
     // The new file has only a few entries when all nodes crash. They must read both files.
     (NEW_LOG_FILE, &[
         wait("log-file"), wait("writes"), brief("power-loss|power-loss|torn-write|kill@all"), THEN, wait("writes=3ops"),

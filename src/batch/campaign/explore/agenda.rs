@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use rafture_nemesis::fault::steering::{Proof, Situation};
 use rafture_nemesis::fault::{FaultSpec, Strength};
+use rafture_nemesis::schedule::steered::Tour;
 use rafture_reports::campaign::coverage::Visits;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -24,6 +25,8 @@ const EARLIER_SHARE: f64 = 0.3;
 const TRIAL_SHARE: f64 = 0.2;
 /// A run is chosen by its worth among so many.
 const CANDIDATES: usize = 4;
+/// The seed of a storm decides its sequences, so it is chosen among so many.
+const SEEDS: usize = 200;
 const DRAWS_MAX: usize = 300;
 /// A shorter run is not worth its start.
 const LENGTH_MIN_S: f64 = 3.0;
@@ -36,6 +39,9 @@ const VISIT_FAILOVERS: f64 = 6.0;
 /// The writes that a follower misses before the other nodes restart, in the situations that need a snapshot. `None` leaves both to the seed.
 const MISSED_WRITES: [Option<u64>; 4] = [None, None, None, Some(640)];
 const MISSED_FOR_IMAGES: u64 = 160;
+
+/// The number of a sequence, and whether it is played on a single node.
+type Card = (usize, bool);
 
 #[derive(Default)]
 pub(super) struct Agenda {
@@ -56,8 +62,10 @@ pub(super) struct Agenda {
     lost_turns: Vec<usize>,
     /// The turns that have come again for their crash images.
     second_turns: BTreeSet<usize>,
-    /// How many storms have got each situation, by its name and by whether they had a single node.
-    dealt: BTreeMap<(&'static str, bool), usize>,
+    /// How many storms have got each sequence of a situation.
+    dealt: BTreeMap<Card, usize>,
+    /// What each storm has got, by its seed.
+    hands: BTreeMap<u64, Vec<(&'static str, Card)>>,
     /// Why the runs can have no crash images, if one has found that.
     pub(super) image_obstacle: Option<String>,
     /// The durations of all trials, and of all processes.
@@ -86,15 +94,9 @@ impl Agenda {
 
     /// Takes back the situations that a storm has not come to.
     pub(super) fn take_back(&mut self, storm: &Settings, tried: &BTreeMap<String, Visits>) {
-        for one in storm
-            .faults()
-            .iter()
-            .filter_map(|fault| fault.spec.situation())
-            .filter(|one| !tried.contains_key(one.name))
-        {
-            self.dealt
-                .entry((one.name, storm.nodes == Some(1)))
-                .and_modify(|count| *count = count.saturating_sub(1));
+        let hand = storm.seed.and_then(|seed| self.hands.remove(&seed));
+        for (_, card) in hand.into_iter().flatten().filter(|(name, _)| !tried.contains_key(*name)) {
+            self.dealt.entry(card).and_modify(|count| *count -= 1);
         }
     }
 }
@@ -197,6 +199,7 @@ impl Explorer<'_> {
     }
 
     /// Adds the `count` situations that the night has dealt least, for the number of their sequences. Each comes once before any comes twice.
+    /// The storm gets the seed with which they take the sequences that were dealt least.
     fn with_situations(
         &self,
         storm: &Settings,
@@ -206,15 +209,28 @@ impl Explorer<'_> {
         random: &mut ChaCha8Rng,
     ) -> Settings {
         let (mut possible, is_single) = (self.space.situations_for(storm), storm.nodes == Some(1));
-        let dealt = |one: &Situation| agenda.dealt.get(&(one.name, is_single)).copied().unwrap_or(0);
-        possible.sort_by_key(|(one, sequences)| dealt(one) * 1000 / sequences);
+        let dealt = |number: usize| agenda.dealt.get(&(number, is_single)).copied().unwrap_or(0);
+        possible.sort_by_key(|(_, choices)| {
+            choices.iter().copied().map(dealt).sum::<usize>() * 1000 / choices.len()
+        });
         // A snapshot from another node brings the rarest operations on a disk.
         let first = possible.iter().position(|(one, _)| aim == Aim::Images && one.needs_snapshot());
         first.into_iter().for_each(|place| possible[..=place].rotate_right(1));
         // A full log makes each image large.
         possible.retain(|(one, _)| aim != Aim::Images || one.proof() != Some(Proof::NewLogFile));
-        let entries = possible.into_iter().take(count).map(|(one, _)| {
-            *agenda.dealt.entry((one.name, is_single)).or_default() += 1;
+        possible.truncate(count);
+        let hand = |seed: u64| {
+            let card = |(one, choices): &(Situation, Vec<usize>)| {
+                Some((one.name, (Tour::first_choice(*one, choices, seed)?, is_single)))
+            };
+            Vec::from_iter(possible.iter().filter_map(card))
+        };
+        let seeds = (0..SEEDS).map(|_| self.seed(random.random_range(1..=999_999_999)));
+        let seed = seeds.min_by_key(|seed| hand(*seed).iter().map(|(_, card)| dealt(card.0)).sum::<usize>());
+        let seed = seed.expect("there are seeds");
+        hand(seed).iter().for_each(|(_, card)| *agenda.dealt.entry(*card).or_default() += 1);
+        agenda.hands.insert(seed, hand(seed));
+        let entries = possible.iter().map(|(one, _)| {
             let writes = if aim == Aim::Images {
                 Some(MISSED_FOR_IMAGES)
             } else {
@@ -225,7 +241,7 @@ impl Explorer<'_> {
                 ..one.spec()
             })
         });
-        storm.clone().with_faults(entries.chain(storm.faults().iter().cloned()).collect())
+        storm.clone().with_seed(seed).with_faults(entries.chain(storm.faults().iter().cloned()).collect())
     }
 
     /// Repeats a run that has missed a time limit while it was starved. Returns the line for the user.

@@ -44,7 +44,7 @@ use crate::batch::runner::Shard;
 use crate::batch::triage::Triaged;
 use crate::error::Error;
 use crate::run::features;
-use crate::run::{KEEP_GOING, flags};
+use crate::run::{IMAGES, KEEP_GOING, flags};
 use crate::workers::{self, NO_PANIC};
 use agenda::{Agenda, Task};
 use canary::NoAnswer;
@@ -338,12 +338,13 @@ impl Explorer<'_> {
         let doubts = self.doubts(run);
         state.agenda.doubtful.extend((!doubts.is_empty()).then_some(run.cell));
         state.doubted.extend(doubts);
-        // A start has nothing to leave out.
-        if run.facts.violations.iter().any(|one| one.kind == Kind::Start) {
-            return;
-        }
+        // A start has nothing to leave out. A crash image is kept, and repeats its failure better than any run.
+        let is_final = |key: &Key| {
+            let mut found = run.facts.violations.iter();
+            found.any(|one| one.kind == Kind::Start || one.check == IMAGES && one.signature() == key.0)
+        };
         let example = (tally::cost(run), run.cell);
-        for key in leading.into_iter().filter(|key| key.1.is_none()) {
+        for key in leading.into_iter().filter(|key| key.1.is_none() && !is_final(key)) {
             if state.explained.insert(key.clone()) || state.agenda.unshrunk.get(&key) > Some(&example) {
                 state.agenda.unshrunk.insert(key, example);
             }

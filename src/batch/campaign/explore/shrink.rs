@@ -15,7 +15,7 @@ use super::space::{CRASH_IMAGES, Space};
 use super::{Explorer, Purpose};
 use crate::error::Error;
 use crate::run::features;
-use crate::run::{FaultList, IMAGES, ListedFault, STORM};
+use crate::run::{FaultList, ListedFault, STORM};
 use crate::trials::{Goal, Outcome, REPEATS, Trials};
 
 /// The most trials of smaller runs for one failure.
@@ -30,18 +30,15 @@ const KILLS: &str = "kills";
 impl Explorer<'_> {
     /// `None` if no trial had a result before the night was over.
     pub(super) fn shrink(&self, signature: &str, first: &Entry) -> Result<Option<Shrunk>, Error> {
-        let mut best = self.space.settings_of(&first.facts.example);
+        let mut best = self.space.settings_of(&first.facts.example).without(CRASH_IMAGES);
         let found = first.facts.violations.iter().find(|one| one.signature() == signature);
-        if found.is_none_or(|one| one.check != IMAGES) {
-            best = best.without(CRASH_IMAGES);
-            // A shorter storm is the beginning of the same schedule, but its waits take another time in each run.
-            let needed_s =
-                found.and_then(|one| one.time_ns).map(|time_ns| (1.3 * time_ns as f64 / 1e9).ceil() + 2.0);
-            if let Some(needed_s) =
-                needed_s.filter(|seconds| best.get(STORM).is_some() && *seconds < first.facts.planned_s)
-            {
-                best.set("time-limit", time(needed_s));
-            }
+        // A shorter storm is the beginning of the same schedule, but its waits take another time in each run.
+        let needed_s =
+            found.and_then(|one| one.time_ns).map(|time_ns| (1.3 * time_ns as f64 / 1e9).ceil() + 2.0);
+        if let Some(needed_s) =
+            needed_s.filter(|seconds| best.get(STORM).is_some() && *seconds < first.facts.planned_s)
+        {
+            best.set("time-limit", time(needed_s));
         }
         let mut shrunk = Shrunk {
             example: first.facts.example.clone(),
@@ -90,7 +87,7 @@ impl Explorer<'_> {
         (shrunk.failed, shrunk.tries) = (of_best.failed, of_best.tries);
         shrunk.needs_power_loss = needs_power_loss && shrunk.failed > 1;
         let texts = best.texts();
-        let named = ["workload", "nodes", "faults", "files", CRASH_IMAGES]
+        let named = ["workload", "nodes", "faults", "files"]
             .iter()
             .filter_map(|&name| Some(format!("{name}={}", texts.get(name)?)));
         let options = self.space.changed_options(&best).into_iter().map(|(option, _)| option);

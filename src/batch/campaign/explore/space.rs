@@ -208,8 +208,8 @@ impl Space {
         if pace.0 == self.usual.interval.0 { time(measured.pace_s() + 0.1) } else { pace }
     }
 
-    /// The situations for which a storm has the nodes and the faults, each with the number of its sequences.
-    pub(super) fn situations_for(&self, storm: &Settings) -> Vec<(Situation, usize)> {
+    /// The situations for which a storm has the nodes and the faults, each with its possible sequences.
+    pub(super) fn situations_for(&self, storm: &Settings) -> Vec<(Situation, Vec<usize>)> {
         let Ok((plan, _)) = self.plan(storm) else { return Vec::new() };
         let (outline, list) = (
             Outline::of(&*self.system, plan.arguments.nodes),
@@ -231,8 +231,9 @@ impl Space {
         };
         let possible = SITUATIONS.iter().copied().filter(is_possible).map(|one| (one, tour.choices(one)));
         // The parts of a cluster are often tested one by one, so the situations between them come first.
-        let (of_parts, others): (Vec<_>, Vec<_>) =
-            possible.filter(|(_, count)| *count > 0).partition(|(one, _)| one.lack(0, 0).is_some());
+        let (of_parts, others): (Vec<_>, Vec<_>) = possible
+            .filter(|(_, choices)| !choices.is_empty())
+            .partition(|(one, _)| one.lack(0, 0).is_some());
         [of_parts, others].concat()
     }
 
