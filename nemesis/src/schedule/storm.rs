@@ -44,7 +44,7 @@ const SERVICE_MS: u64 = 100;
 /// The run ends a wait for the recovery by its own limit, before this one.
 const RECOVERY_MS: u64 = 3_600_000;
 /// The situations before each phase. They reach most of the rare states, and a phase finds what nobody has thought of.
-const SITUATIONS_PER_PHASE: usize = 2;
+const SITUATIONS_PER_PHASE: usize = 3;
 
 /// The storm for one list of faults.
 pub struct Storm {

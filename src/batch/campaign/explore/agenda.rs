@@ -25,6 +25,8 @@ const EARLIER_SHARE: f64 = 0.3;
 const TRIAL_SHARE: f64 = 0.2;
 /// A run is chosen by its worth among so many.
 const CANDIDATES: usize = 4;
+/// To fill a file of the log takes as much CPU time as several other situations, and slows those that follow. So it comes so much less often.
+const FULL_LOG_COST: usize = 2;
 /// The seed of a storm decides its sequences, so it is chosen among so many.
 const SEEDS: usize = 200;
 const DRAWS_MAX: usize = 300;
@@ -34,7 +36,7 @@ const LENGTH_MIN_S: f64 = 3.0;
 const IMAGES_MIN_S: f64 = 2.0;
 const IMAGES_MAX_S: f64 = 60.0;
 /// A situation and its part of a phase take about this time, and so many failovers.
-const VISIT_S: f64 = 1.5;
+const VISIT_S: f64 = 1.0;
 const VISIT_FAILOVERS: f64 = 6.0;
 /// The writes that a follower misses before the other nodes restart, in the situations that need a snapshot. `None` leaves both to the seed.
 const MISSED_WRITES: [Option<u64>; 4] = [None, None, None, Some(640)];
@@ -198,7 +200,7 @@ impl Explorer<'_> {
         Ok(Some(Task::Run(if has_images { with_images } else { settings }, Some(turn))))
     }
 
-    /// Adds the `count` situations that the night has dealt least, for the number of their sequences. Each comes once before any comes twice.
+    /// Adds the `count` situations that the night has dealt least, for the number of their sequences.
     /// The storm gets the seed with which they take the sequences that were dealt least.
     fn with_situations(
         &self,
@@ -210,14 +212,17 @@ impl Explorer<'_> {
     ) -> Settings {
         let (mut possible, is_single) = (self.space.situations_for(storm), storm.nodes == Some(1));
         let dealt = |number: usize| agenda.dealt.get(&(number, is_single)).copied().unwrap_or(0);
-        possible.sort_by_key(|(_, choices)| {
-            choices.iter().copied().map(dealt).sum::<usize>() * 1000 / choices.len()
+        let fills_log = |one: &Situation| one.proof() == Some(Proof::NewLogFile);
+        possible.sort_by_key(|(one, choices)| {
+            let count = choices.iter().copied().map(dealt).sum::<usize>();
+            (if fills_log(one) { FULL_LOG_COST * (count + 1) } else { count }) * 1000 / choices.len()
         });
+        // A full log makes each image large. Elsewhere it waits until it is the first in turn.
+        let is_due = aim != Aim::Images && possible.first().is_some_and(|(one, _)| fills_log(one));
+        possible.retain(|(one, _)| is_due || !fills_log(one));
         // A snapshot from another node brings the rarest operations on a disk.
         let first = possible.iter().position(|(one, _)| aim == Aim::Images && one.needs_snapshot());
         first.into_iter().for_each(|place| possible[..=place].rotate_right(1));
-        // A full log makes each image large.
-        possible.retain(|(one, _)| aim != Aim::Images || one.proof() != Some(Proof::NewLogFile));
         possible.truncate(count);
         let hand = |seed: u64| {
             let card = |(one, choices): &(Situation, Vec<usize>)| {

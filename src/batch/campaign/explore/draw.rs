@@ -32,13 +32,15 @@ pub(super) enum Aim {
 ///
 /// Bugs lie between two kinds of requests. So a run has the workload with the most kinds in each second round: in the first one if the
 /// last column says so. In the other rounds, it takes all workloads in turn.
-const TURNS: [(Option<usize>, Aim, bool); 9] = [
+const TURNS: [(Option<usize>, Aim, bool); 11] = [
     (Some(3), Aim::Images, false),
     (Some(3), Aim::Storm, false),
     (Some(1), Aim::Images, true),
     (Some(3), Aim::Storm, true),
     (None, Aim::Storm, false),
+    (Some(3), Aim::Storm, false),
     (Some(1), Aim::Calm, true),
+    (Some(3), Aim::Storm, true),
     (Some(3), Aim::Storm, false),
     (Some(1), Aim::Storm, false),
     (Some(3), Aim::Storm, true),
@@ -87,7 +89,7 @@ enum Load {
 
 /// Low rates leave room for more clusters, and so for more faults.
 const LOADS: Table<Load> =
-    &[(Load::Light(7.0), 6), (Load::Light(14.0), 4), (Load::Share(0.12), 1), (Load::Saturated, 1)];
+    &[(Load::Light(7.0), 12), (Load::Light(14.0), 2), (Load::Share(0.12), 1), (Load::Saturated, 1)];
 const LOADS_OF_ONE_NODE: Table<Load> =
     &[(Load::Light(30.0), 1), (Load::Share(0.12), 1), (Load::Saturated, 1)];
 /// Each image is a copy of the data.
