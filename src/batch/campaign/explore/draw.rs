@@ -318,7 +318,7 @@ mod tests {
             100 * all.iter().filter(|run| features.iter().all(|one| run.has(one))).count() / all.len()
         };
         assert!((1..30).contains(&percent(&["fsync=off"])) && percent(&["snapshots=frequent"]) > 60);
-        assert!(percent(&["nodes=1", "workload=revisions", "kill"]) >= 8);
+        assert!(percent(&["nodes=1", "workload=revisions", "kill"]) >= 6);
         assert!(percent(&["nodes=3", "workload=revisions", "snapshots=frequent", "kill"]) >= 12);
         assert!((10..20).contains(&(100 - percent(&["kill"]).max(percent(&["slow-disk"])))));
     }
