@@ -133,6 +133,19 @@ impl Counterexample {
             ..Counterexample::default()
         }
     }
+
+    /// What reports say about its culprit, with `it` as the words for that operation. For a rule of the user, no order was searched for.
+    pub fn accusation(&self, it: &str) -> String {
+        match self.is_of_rule() {
+            true => format!("{it} breaks the rule"),
+            false => format!("no order explains {it}"),
+        }
+    }
+
+    /// Whether a rule or a check program of the user has found it.
+    pub fn is_of_rule(&self) -> bool {
+        matches!(self.anomaly, Anomaly::Custom(_)) && self.orders.is_empty()
+    }
 }
 
 impl ShownOperation {

@@ -147,7 +147,7 @@ impl Collector for Shared {
             .and_then(|()| share(&folder))
             .unwrap_or_else(note);
         let mut environment =
-            vec![("GOCOVERDIR".into(), folder.clone().into()), llvm::variable(&place, &spec.name)];
+            vec![(go::VARIABLE.into(), folder.clone().into()), llvm::variable(&place, &spec.name)];
         let listener = self.setup.jacoco.as_ref().and_then(|jacoco| {
             let listening =
                 agent::listen(namespace).and_then(|listener| Ok((listener.local_addr()?, listener)));
@@ -220,13 +220,20 @@ fn without_counters(seen: &Seen, command: &Path) -> Problem {
     };
     if seen.has_jvm {
         Problem::NoAgent
+    } else if let Some(program) = seen.go_without_variable.first() {
+        sentence(
+            program,
+            &format!("variable {}", go::VARIABLE),
+            "its start script must pass on this variable",
+        )
     } else if let Some(program) = programs().find(|program| program.has_llvm_counters) {
-        let hint =
-            "also build it with LLVM's flag `-runtime-counter-relocation`; see `rafture doctor --coverage`";
+        let hint = "also build it with LLVM's flag `-runtime-counter-relocation`, and let its script pass on \
+                    LLVM_PROFILE_FILE; see `rafture doctor --coverage`";
         sentence(&program.path, "counters that survive a kill", hint)
     } else if let Some(program) = programs().find(|program| program.go_variables.is_some()) {
         sentence(&program.path, "instruments for coverage", &format!("build it with `{}`", go::BUILD))
     } else {
-        sentence(command, "instruments for coverage", "`rafture doctor --coverage` says how to build it")
+        let hint = "those of gcc cannot be read; `rafture doctor --coverage` says how to build it";
+        sentence(command, "instruments of Go or LLVM", hint)
     }
 }

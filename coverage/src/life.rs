@@ -16,7 +16,7 @@ use crate::go::memory::{COUNTERS, GoProcess, META};
 use crate::jvm::agent::{Agent, Probes};
 use crate::program::{Program, mapped_files};
 use crate::tool::entries;
-use crate::{llvm, locked};
+use crate::{go, llvm, locked};
 
 /// What the processes of some lives have run.
 #[derive(Debug, Default)]
@@ -26,6 +26,8 @@ pub(crate) struct Seen {
     pub(crate) executables: BTreeSet<PathBuf>,
     /// Those of Go that have counters.
     pub(crate) go: BTreeSet<PathBuf>,
+    /// Those of Go that were started without [`go::VARIABLE`].
+    pub(crate) go_without_variable: BTreeSet<PathBuf>,
     /// Those of LLVM whose counters are a mapped file.
     pub(crate) llvm: BTreeSet<PathBuf>,
     pub(crate) has_jvm: bool,
@@ -111,6 +113,8 @@ impl Life {
                 if let Some(process) = GoProcess::find(id, &program, &self.folder) {
                     state.go.insert(id, Go { process: process.into(), is_final: false, exit: None });
                     locked(&self.seen).go.insert(executable);
+                } else if lacks_variable(id, go::VARIABLE) {
+                    locked(&self.seen).go_without_variable.insert(executable);
                 }
                 continue;
             }
@@ -153,6 +157,13 @@ impl Life {
         }
         Remains { probes, is_go: has(META), is_complete }
     }
+}
+
+fn lacks_variable(process: u32, name: &str) -> bool {
+    let is_it = |entry: &[u8]| entry.strip_prefix(name.as_bytes()).is_some_and(|rest| rest.starts_with(b"="));
+    // A process that has just ended has an empty environment, and no executable.
+    fs::read(format!("/proc/{process}/environ")).is_ok_and(|all| !all.split(|&byte| byte == 0).any(is_it))
+        && fs::read_link(format!("/proc/{process}/exe")).is_ok()
 }
 
 impl Counters for Life {

@@ -58,6 +58,14 @@ pub struct LeaderChange {
 }
 
 impl LeaderChange {
+    /// When one of these faults has killed this leader. A node that comes back must be elected again.
+    pub(crate) fn killed_ns(&self, faults: &[FaultSpan]) -> Option<u64> {
+        let kills = faults.iter().filter(|fault| restarts_nodes(&fault.kind) && !fault.kills_later());
+        let times =
+            kills.filter(|fault| fault.nodes.contains(&self.node)).filter_map(|fault| fault.applied_ns);
+        times.filter(|time_ns| time_ns.cast_signed() >= self.time_ns).min()
+    }
+
     /// The node, and after `between` its term if that is known.
     pub(crate) fn label(&self, between: &str) -> String {
         if self.term == 0 { self.node.clone() } else { format!("{}{between}{}", self.node, self.term) }
@@ -109,6 +117,11 @@ impl FaultSpan {
     pub fn active(&self, end_ns: u64) -> Option<(u64, u64)> {
         let from = self.applied_ns?;
         Some((from, self.undone_ns.unwrap_or(end_ns).max(from)))
+    }
+
+    /// Whether it kills again and again, or at a moment that it waits for. Then its start is not the time of the kill.
+    pub(crate) fn kills_later(&self) -> bool {
+        ["crash-point", "torn-write", "kill:"].iter().any(|name| self.label.starts_with(name))
     }
 
     /// The affected nodes. Ledgers that do not record them name the target nodes only.

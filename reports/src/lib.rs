@@ -53,7 +53,7 @@ pub use page::{CounterexamplePage, counterexample_html, own_counterexample_html}
 pub use results::Results;
 pub use store::{RunFolder, Store};
 pub use violation::{LostFiles, answer, may_have_taken_write};
-pub use wording::{capitalized, counted, visible};
+pub use wording::{capitalized, counted, shortened, visible};
 pub use write::{ReportError, RunView, write_reports, write_results};
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use rafture_checker::trace::{Role, TraceBody, TraceEvent};
 
 use crate::results::Results;
 use crate::wording::shortened;
-pub use clock::time_ns;
+pub use clock::WallClock;
 
 /// The logs in the folder of a node, each with the name under which its lines are shown. The last is a copy of its own log files.
 pub(crate) const LOGS: [(&str, &str); 3] =
@@ -73,7 +73,7 @@ pub(crate) fn around(folder: &Path, results: &Results, moment_ns: i64) -> Vec<No
         let mut untimed = Vec::new();
         for (source, file) in LOGS {
             let keep_if_near = |line: Line| timed.extend(line.time_ns.is_some_and(is_near).then_some(line));
-            untimed.extend(log_lines(&folder.join(file), source, results.wall_start_ns, keep_if_near));
+            untimed.extend(log_lines(&folder.join(file), source, Some(results.wall_clock()), keep_if_near));
         }
         nearest(node, timed, untimed, moment_ns)
     });
@@ -223,7 +223,7 @@ fn trace_line(event: &TraceEvent, start_ns: u64) -> Option<Line> {
 fn log_lines(
     file: &Path,
     source: &'static str,
-    wall_start_ns: Option<i64>,
+    clock: Option<WallClock>,
     mut take_timed: impl FnMut(Line),
 ) -> VecDeque<Line> {
     let mut last = VecDeque::new();
@@ -231,7 +231,7 @@ fn log_lines(
         open_end(file, LOG_BYTES_MAX).into_iter().flat_map(|end| end.split(b'\n')).map_while(Result::ok)
     {
         let text = shortened(String::from_utf8_lossy(&bytes).trim_end(), CHARACTERS_MAX).into_owned();
-        let line = Line { time_ns: clock::time_ns(&text, wall_start_ns), source, text };
+        let line = Line { time_ns: clock.and_then(|clock| clock.time_ns(&text)), source, text };
         if line.time_ns.is_some() {
             take_timed(line);
         } else if !line.text.is_empty() {

@@ -19,6 +19,7 @@ use rafture_checker::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
 use crate::migrate::Format;
+use crate::node_log::WallClock;
 pub use checks::{StoredCheck, StoredChecks, summary};
 pub use figures::Figures;
 
@@ -206,6 +207,11 @@ impl Results {
     pub fn failures(&self) -> Vec<(&str, Counterexample)> {
         let all = self.checkers.iter();
         all.filter_map(|(name, checker)| Some((name.as_str(), checker.counterexample.clone()?))).collect()
+    }
+
+    /// What gives the lines of its logs their times.
+    pub(crate) fn wall_clock(&self) -> WallClock {
+        WallClock { start_ns: self.wall_start_ns, length_ns: (self.seconds * 1e9) as u64 }
     }
 
     /// One figure, from the first checker that has it.

@@ -40,7 +40,12 @@ pub fn summary(results: &Results, screen: Screen) -> String {
         line(&mut text, "");
     }
     let resolution = figures::recovery_resolution(&times);
-    let notes = wording::further_reasons(results)
+    let is_violation = |reason: &&str| {
+        results.verdict == Verdict::Invalid && results.reasons.iter().any(|one| one == reason)
+    };
+    let (violations, remarks): (Vec<_>, Vec<_>) =
+        wording::further_reasons(results).into_iter().partition(is_violation);
+    let notes = remarks
         .into_iter()
         .chain(resolution.as_deref())
         .chain(wording::self_checks(results))
@@ -60,6 +65,12 @@ pub fn summary(results: &Results, screen: Screen) -> String {
     line(&mut text, &format!("{verdict}: {}", visible(&wording::verdict_sentence(results))));
     if let Some(answer) = &results.answer {
         line(&mut text, &format!("  {}", visible(answer)));
+    }
+    for violation in violations {
+        line(
+            &mut text,
+            &format!("{}: {}", paint("also", verdict_color(results.verdict), color), visible(violation)),
+        );
     }
     line(&mut text, &format!("repeat: {}", visible(&results.command)));
     text
@@ -167,6 +178,17 @@ repeat: rafture run --workload register --faults kill --seed 7
 ";
         assert!(summary.ends_with(end) && summary.matches("had been written").count() == 1, "{summary}");
         assert!(summary.starts_with("rafture · register · 1 node · "), "{summary}");
+    }
+
+    #[test]
+    fn a_second_violation_stands_below_the_verdict() {
+        let mut results = sample::invalid_results();
+        results.reasons = vec!["wrong-price: client 2 completed `book → 3`".into()];
+        let summary = summary(&results, Screen::PLAIN);
+        assert!(
+            summary.contains("\nalso: wrong-price: client 2 completed `book → 3`\nrepeat: "),
+            "{summary}"
+        );
     }
 
     #[test]

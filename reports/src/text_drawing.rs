@@ -15,7 +15,6 @@ use crate::wording::shortened;
 const ALARM: &str = "1;31";
 const DIM: &str = "2";
 const MARK: &str = "  ✗";
-const NOTE: &str = "  ✗ no order explains it";
 
 /// If the drawing is too wide, labels are shortened, but not below the minimum.
 const LABEL_MIN: usize = 3;
@@ -98,8 +97,8 @@ impl Columns {
             length = from.max(length) + bar.chars().count();
             row += &paint(&bar, if operation.culprit { ALARM } else { "" }, screen.color);
             if operation.culprit {
-                let fits = margin + length + NOTE.chars().count() <= screen.width;
-                let note = if fits { NOTE } else { MARK };
+                let note = format!("{MARK} {}", failure.accusation("it"));
+                let note = if margin + length + note.chars().count() <= screen.width { &note } else { MARK };
                 row += &paint(note, ALARM, screen.color);
                 length += note.chars().count();
             }

@@ -93,10 +93,13 @@ pub(crate) fn circumstances(
     effects.dedup_by_key(|(kind, _)| *kind);
     let effects = effects.into_iter().rev().map(|(_, effect)| effect);
     let earlier = leaders.iter().filter(|leader| leader.time_ns <= time_ns.cast_signed());
-    let leader = earlier.max_by_key(|leader| leader.term).map(|leader| match leader.node == node {
-        true => format!("{} was leader of term {}", words[0], leader.term),
-        false => format!("{} was leader of term {}", leader.node, leader.term),
-    });
+    let is_alive =
+        |leader: &&LeaderChange| leader.killed_ns(faults).is_none_or(|killed_ns| killed_ns > time_ns);
+    let leader =
+        earlier.max_by_key(|leader| leader.term).filter(is_alive).map(|leader| match leader.node == node {
+            true => format!("{} was leader of term {}", words[0], leader.term),
+            false => format!("{} was leader of term {}", leader.node, leader.term),
+        });
     let known: Vec<String> = effects.chain(leader).collect();
     match known.split_last()? {
         (only, []) => Some(only.clone()),
@@ -118,14 +121,14 @@ fn restart_sentence(
             losses.iter().filter(|lost| time.contains(&lost.time_ns) && fault.nodes.contains(&lost.node));
         // One fault can also have caused crashes before the write, or after the operation. What they took explains nothing.
         during
-            .filter(|lost| !kills_later(fault) || between.contains(&lost.time_ns))
+            .filter(|lost| !fault.kills_later() || between.contains(&lost.time_ns))
             .min_by_key(|lost| lost.node != *node)
     };
     // A fault that takes data comes before a kill. Among those, a fault at the node that has answered comes first.
     let rank = |fault: &&FaultSpan| (loss_in(fault).is_none(), !fault.nodes.contains(node), fault.planned_ns);
     let restart = restarts_before(failure, faults).into_iter().min_by_key(rank)?;
     let (label, targets, loss) = (&restart.label, restart.nodes.join(" "), loss_in(restart));
-    let (nodes, stopped_ns) = match (kills_later(restart), loss) {
+    let (nodes, stopped_ns) = match (restart.kills_later(), loss) {
         (false, _) => (&targets, restart.planned_ns),
         (true, Some(loss)) => (&loss.node, loss.time_ns),
         (true, None) => {
@@ -147,11 +150,6 @@ fn restart_sentence(
     ))
 }
 
-/// Whether a fault kills again and again, or at a moment that it waits for. Then its start is not the time of the kill.
-fn kills_later(fault: &FaultSpan) -> bool {
-    ["crash-point", "torn-write", "kill:"].iter().any(|name| fault.label.starts_with(name))
-}
-
 /// When the last acknowledged write of a counterexample began. If it has no such write, its first read counts.
 /// Each operation but `read` counts as a write in this file, because the signatures of stored runs depend on that.
 fn last_write_ns(failure: &Counterexample) -> Option<u64> {
@@ -169,7 +167,7 @@ pub(crate) fn restarts_before<'f>(failure: &Counterexample, faults: &'f [FaultSp
         .filter(|_| !was_cut_off(failure, faults));
     let Some((culprit, written_ns)) = culprit.zip(last_write_ns(failure)) else { return Vec::new() };
     let restarts = faults.iter().filter(|fault| {
-        let last_kill_ns = if kills_later(fault) { fault.undone_ns } else { fault.applied_ns };
+        let last_kill_ns = if fault.kills_later() { fault.undone_ns } else { fault.applied_ns };
         fault.proven()
             && restarts_nodes(&fault.kind)
             && last_kill_ns > Some(written_ns)
@@ -285,6 +283,9 @@ mod tests {
             said(std::slice::from_ref(&cut_off), &leaders),
             "n3 answered; it had been partitioned for 900 ms, and n4 was leader of term 7"
         );
+        let killed =
+            FaultSpan { nodes: vec!["n4".into()], affected: Vec::new(), ..fault("kill@leader", 1_600, None) };
+        assert_eq!(said(&[killed], &leaders), "n3 answered", "a dead node does not lead");
         let slow = fault("delay=50ms@n3", 2_000, Some(2_040));
         assert_eq!(said(&[slow], &[]), "n3 answered; `delay=50ms@n3` had affected it for 20.0 ms");
         let over = fault("partition:isolate@n3", 1_120, Some(2_000));

@@ -210,7 +210,7 @@ fn rounded(value: f64) -> String {
 }
 
 /// At most `characters_max` characters of `text`, then an ellipsis if something is missing.
-pub(crate) fn shortened(text: &str, characters_max: usize) -> Cow<'_, str> {
+pub fn shortened(text: &str, characters_max: usize) -> Cow<'_, str> {
     match text.char_indices().nth(characters_max) {
         Some((end, _)) => Cow::Owned(format!("{}…", &text[..end])),
         None => Cow::Borrowed(text),

@@ -111,6 +111,18 @@ fn a_panic_keeps_its_verdict_and_the_report_says_that_counts_are_lost() {
 
 #[test]
 #[ignore = "second tier: Go"]
+fn a_start_script_that_drops_the_variable_of_go_is_named() {
+    need!(has("go", &["version"]));
+    let script =
+        r#"printf '#!/bin/sh\nunset GOCOVERDIR\nexec "%s" "$@"\n' "$PWD/server" >store && chmod +x store"#;
+    let folder = built(&format!("{GO} && mv store server && {script}"));
+    folder
+        .end("campaign --system store.toml --time-budget 1s --coverage")
+        .assert_says(4, "server` has no variable GOCOVERDIR (hint: its start script must pass on");
+}
+
+#[test]
+#[ignore = "second tier: Go"]
 fn a_program_without_instruments_or_with_other_sources_is_refused_before_the_night() {
     need!(has("go", &["version"]));
     let folder = built(&GO.replace("-cover", ""));

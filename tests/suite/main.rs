@@ -18,6 +18,7 @@ mod descriptions;
 mod documents;
 mod etcd;
 mod exact;
+mod explanations;
 mod fault_cases;
 mod faults;
 mod go;

@@ -17,6 +17,8 @@ use crate::operation::{Completion, DECLINED, Operation};
 const KEYS_MAX: usize = 4096;
 /// Failed requests that begin within this time count as one, so that a fast refusal needs little memory.
 const GRAIN_NS: u64 = 50_000_000;
+/// A streak keeps this many answers beside its last one.
+const EARLIER_MAX: usize = 2;
 /// Fewer failed requests in a row can be chance, for example at a node that is down.
 pub const MISSES_MIN: usize = 5;
 
@@ -36,6 +38,9 @@ pub struct Streak {
     pub misses: Vec<Miss>,
     /// What the last request got.
     pub reason: String,
+    /// The latest other answers, oldest first. A follower refuses every request, so the last answer may not be the one that explains.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier: Vec<String>,
     /// When the last such request with service was invoked, if there was one.
     pub served_ns: Option<u64>,
     /// When one got service again.
@@ -94,6 +99,18 @@ impl Streak {
         let start = self.misses.first().map_or(0, |first| first.time.start);
         start..self.misses.iter().map(|miss| miss.time.end).max().unwrap_or(start)
     }
+
+    fn got(&mut self, reason: &str) {
+        // Answers that differ only in a number or an address say the same.
+        let letters = |text: &str| String::from_iter(text.chars().filter(|one| one.is_alphabetic()));
+        if reason != self.reason {
+            let new = letters(reason);
+            let last = std::mem::replace(&mut self.reason, reason.into());
+            self.earlier.extend(Some(last).filter(|last| !last.is_empty()));
+            self.earlier.retain(|old| letters(old) != new);
+            self.earlier.drain(..self.earlier.len().saturating_sub(EARLIER_MAX));
+        }
+    }
 }
 
 impl Key {
@@ -148,7 +165,7 @@ impl Account {
                 served_ns: served.as_ref().map(|served| served.start),
                 ..Streak::default()
             });
-            reason.as_ref().clone_into(&mut streak.reason);
+            streak.got(reason);
             match streak.misses.last_mut() {
                 Some(last) if time.start < last.time.start + GRAIN_NS => last.time.end = time.end,
                 last => {
@@ -271,6 +288,20 @@ mod tests {
         assert_eq!(alone("xyXYXYXYXYXY"), [0, 0]);
         assert_eq!(alone("XXXXxXXXXx"), [0; 0], "each is too short");
         assert_eq!(account("xXXXXXx").streaks()[0].ended_ns, Some(7 * TENTH + 1));
+    }
+
+    #[test]
+    fn a_streak_keeps_its_latest_different_answers() {
+        let mut streak = Streak::default();
+        for reason in
+            ["timeout", "no leader", "421", "no services at 7", "421", "no services at 8", "421", "421"]
+        {
+            streak.got(reason);
+        }
+        assert_eq!(
+            (streak.earlier.join("; "), streak.reason),
+            ("no leader; no services at 8".into(), "421".into())
+        );
     }
 
     #[test]

@@ -13,6 +13,8 @@ use crate::program::Program;
 use crate::setup::Setup;
 use crate::tool::output;
 
+/// It names the folder into which a program writes its counters.
+pub(crate) const VARIABLE: &str = "GOCOVERDIR";
 pub(crate) const BUILD: &str = "go build -cover -coverpkg=./...,LIBRARY/...";
 const HINT: &str = "install Go 1.20 or later, and put it into PATH";
 

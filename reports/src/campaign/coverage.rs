@@ -68,7 +68,7 @@ impl Coverage {
         node_log::each_line(folder, |node, line| {
             let words = logs::words(line);
             for (stem, activity) in [("napshot", "snapshot"), ("ompact", "compaction")] {
-                let time_ns = words.contains(stem).then(|| node_log::time_ns(line, results.wall_start_ns));
+                let time_ns = words.contains(stem).then(|| results.wall_clock().time_ns(line));
                 activities.extend(time_ns.flatten().map(|at| (node.to_owned(), at, activity)));
             }
             if !words.is_empty() && reached.log_lines.len() < LINES_MAX {

@@ -136,7 +136,6 @@ impl<'f> Board<'f> {
             g data-order=(number) hidden[number > 0] {
                 @for (at, (x, y)) in points.iter().enumerate() {
                     g .step data-step=(at) {
-                        title { "step " (at + 1) ", state: " (order.steps[at].state) }
                         circle cx=(x) cy=(y) r="7" {}
                         text x=(x) y=(y + 3.6) { (at + 1) }
                     }

@@ -282,7 +282,7 @@ function showTip(at, x, y) {
   add("outcome", outcomes[data.outcome[at]]);
   add("node", value("nodes", data.node[at]));
   add("line", data.line[at] > 0 ? data.line[at] : "");
-  if (at === data.culprit) add("", "No order explains this result.");
+  if (at === data.culprit) add("", "This result shows the violation.");
   else if (shrunk.has(at)) add("", "Part of the violation.");
   tip.replaceChildren(head, table);
   tip.hidden = false;
@@ -308,14 +308,16 @@ function choose(at) {
 // Selects the next operation that is shown and matches `find`.
 function next(by) {
   if (chosen < 0 && data.culprit >= 0 && !hits) return choose(data.culprit);
-  let at = chosen < 0 ? (by > 0 ? 0 : count - 1) : chosen + by;
-  while (at >= 0 && at < count && !(isShown(at) && (!hits || isFound(at)))) at += by;
-  if (at >= 0 && at < count) choose(at);
+  const start = chosen < 0 ? (by > 0 ? -1 : count) : chosen;
+  for (let steps = 1; steps <= count; steps++) {
+    const at = (start + by * steps + count) % count;
+    if (isShown(at) && (!hits || isFound(at))) return choose(at);
+  }
 }
 
 const pointers = new Map();
-let pinched = 0;
-canvas.addEventListener("pointerdown", (event) => { canvas.setPointerCapture(event.pointerId); pointers.set(event.pointerId, event); pinched = 0; });
+let pinched = 0, pressedX = 0;
+canvas.addEventListener("pointerdown", (event) => { canvas.setPointerCapture(event.pointerId); pointers.set(event.pointerId, event); pinched = 0; pressedX = event.clientX; });
 for (const name of ["pointerup", "pointercancel"]) canvas.addEventListener(name, (event) => { pointers.delete(event.pointerId); pinched = 0; });
 canvas.addEventListener("pointermove", (event) => {
   const box = canvas.getBoundingClientRect(), before = pointers.get(event.pointerId);
@@ -339,7 +341,11 @@ function point(event) {
   updateTip();
 }
 canvas.addEventListener("pointerleave", (event) => { if (event.pointerType === "mouse") point(event); });
-canvas.addEventListener("click", point);
+canvas.addEventListener("click", (event) => {
+  point(event);
+  // The end of a drag is a click too.
+  if (Math.abs(event.clientX - pressedX) < 4) { chosen = atPoint(pointed.x, pointed.y); redraw(); }
+});
 canvas.addEventListener("wheel", (event) => {
   event.preventDefault();
   const box = canvas.getBoundingClientRect();

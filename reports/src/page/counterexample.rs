@@ -136,8 +136,8 @@ fn history(of: &CounterexamplePage<'_>, timeline: &DrawnHistory) -> Markup {
 fn legend(of: &CounterexamplePage<'_>, timeline: &DrawnHistory) -> Markup {
     html! {
         ul.legend {
-            @if of.failure.is_some() {
-                li { i style="background:var(--culprit);border-color:var(--culprit)" {} "no order explains this result" }
+            @if let Some(failure) = of.failure {
+                li { i style="background:var(--culprit);border-color:var(--culprit)" {} (failure.accusation("this result")) }
                 li { i {} "part of the violation" }
                 @if timeline.shrunk.len() < timeline.len() { li { i style="background:var(--other)" {} "other operations" } }
             }

@@ -114,7 +114,7 @@ fn operations(failure: &Counterexample) -> Markup {
         @for operation in &failure.operations {
             tr.culprit[operation.culprit] {
                 td.number { (operation.process) }
-                td { (operation.label) @if operation.culprit { " (no order explains this result)" } }
+                td { (operation.label) @if operation.culprit { " (" (failure.accusation("this result")) ")" } }
                 td.number { (time(operation, operation.invoked_ns)) }
                 td.number { (operation.completed_ns.map_or_else(|| "unknown".to_owned(), |time_ns| time(operation, time_ns))) }
                 td { (operation.node.as_deref().unwrap_or("–")) }

@@ -48,7 +48,7 @@ pub(super) fn section(messages: &Messages) -> Markup {
                 figure.messages { (diagram.svg()) }
                 p.note {
                     "Each arrow is a message. Time flows downwards, and is not to scale. "
-                    @if messages.iter().any(|message| message.is_wrong) { "The red answer is the one that no order explains. " }
+                    @if messages.iter().any(|message| message.is_wrong) { "The red answer shows the violation. " }
                     @if lost > 0 { "A dashed arrow is a message that had not arrived by then, or was lost. " }
                     "The files " code { "nodes/*/messages.jsonl" } " have all messages."
                 }

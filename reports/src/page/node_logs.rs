@@ -57,7 +57,7 @@ fn row(line: &Line) -> Markup {
     html! {
         li {
             span.when { @match line.time_ns {
-                Some(time_ns) => (format!("{:.3} s", time_ns as f64 / 1e9)),
+                Some(time_ns) => (format!("{:.3} s", (time_ns / 1_000_000) as f64 / 1e3)),
                 None => "–",
             } }
             span.source { (line.source) }

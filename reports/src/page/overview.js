@@ -39,7 +39,8 @@ function facts(time) {
     if (latency) rows.push([`latency of ${name.f}`, `p50 ${duration(latency.p50)}, p99 ${duration(latency.p99)}, max ${duration(latency.max)}`]);
   }
   for (const crash of run.crashes) if (crash.from <= time && time <= crash.until) rows.push([run.nodes[crash.node].name, crash.label]);
-  if (leader) rows.push(["leader", leader.term ? `${leader.node}, elected in term ${leader.term}` : leader.node]);
+  if (time >= (leader?.died ?? Infinity)) rows.push(["leader", `none known since ${leader.node} stopped`]);
+  else if (leader) rows.push(["leader", leader.term ? `${leader.node}, elected in term ${leader.term}` : leader.node]);
   if (termAt(time) > (leader?.term ?? Infinity)) rows.push(["term", `${termAt(time)}, without a leader`]);
   const answering = run.nodes.filter((node) => counted(node.served, from, from + step) > 0).map((node) => node.name);
   rows.push(["successes of", answering.join(" ") || "no node"]);
@@ -146,7 +147,8 @@ function follow() {
   document.getElementById("axis").scrollIntoView({ block: "start" });
   return true;
 }
-addEventListener("hashchange", follow);
+// Back from a link to a part of the run shows all of it again.
+addEventListener("hashchange", () => { if (!follow() && !location.hash) show(0, runEnd); });
 // A second click on the same link does not change the address, so there is no event for it.
 document.addEventListener("click", (event) => {
   const link = event.target.closest?.('a[href^="#t="]');

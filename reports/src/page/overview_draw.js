@@ -137,7 +137,7 @@ function drawFaults(pen, top) {
 }
 function drawLeaders(pen, top, bottom) {
   run.leaders.forEach((leader, number) => {
-    const until = run.leaders[number + 1]?.at ?? runEnd;
+    const until = Math.min(run.leaders[number + 1]?.at ?? runEnd, leader.died ?? runEnd);
     const x1 = Math.max(left, place(leader.at)), x2 = Math.min(width - right, place(until));
     if (x2 <= left || x1 >= width - right) return;
     pen.globalAlpha = number % 2 ? .2 : .1;

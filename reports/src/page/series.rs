@@ -12,6 +12,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::report::ReportPage;
+use crate::fault::LeaderChange;
 use crate::measure::{self, RunHistory, Slices, SlowOperation};
 use crate::plot;
 use crate::violation;
@@ -126,6 +127,8 @@ struct Crash {
 #[derive(Debug, Serialize)]
 struct Leader {
     at: u64,
+    /// When it was killed, or has crashed.
+    died: Option<u64>,
     node: String,
     term: u64,
 }
@@ -268,10 +271,15 @@ fn crashes(page: &ReportPage<'_>, end_ns: u64, nodes: &[String]) -> Vec<Crash> {
 }
 
 fn leaders(page: &ReportPage<'_>) -> Vec<Leader> {
-    let leaders = page.run.leaders.iter().take(LEADERS_MAX);
-    leaders
-        .map(|leader| Leader { at: since(leader.time_ns), node: text(&leader.node), term: leader.term })
-        .collect()
+    let downs = violation::downs(page.run.results);
+    let shown = |leader: &LeaderChange| {
+        let own = downs
+            .iter()
+            .filter(|down| down.node == leader.node && down.from_ns.cast_signed() >= leader.time_ns);
+        let died = own.map(|down| down.from_ns).chain(leader.killed_ns(page.run.faults)).min().map(us);
+        Leader { at: since(leader.time_ns), died, node: text(&leader.node), term: leader.term }
+    };
+    page.run.leaders.iter().take(LEADERS_MAX).map(shown).collect()
 }
 
 fn us(ns: u64) -> u64 {

@@ -38,7 +38,7 @@ pub(super) fn scene(failure: &Counterexample, bands: &Bands<'_>) -> Scene {
     let (rows, clients) =
         event_order::rows(operations, &operations.iter().map(extent).collect::<Vec<(f64, f64)>>());
     let height = clients.len() as f64 * ROW_HEIGHT + 6.0;
-    let (mut scene, panel) = frame(heading(operations), span, Axis::ROWS, bands, height);
+    let (mut scene, panel) = frame(heading(failure), span, Axis::ROWS, bands, height);
     for (row, client) in clients.iter().enumerate() {
         let y = panel.area.top + row as f64 * ROW_HEIGHT;
         if row == 0 || clients[row - 1] != *client {
@@ -52,9 +52,9 @@ pub(super) fn scene(failure: &Counterexample, bands: &Bands<'_>) -> Scene {
     scene
 }
 
-fn heading(operations: &[ShownOperation]) -> Heading<'static> {
-    let mut legend = vec![("no order explains this result".to_owned(), Look::Square, ALARM)];
-    if operations.iter().any(|operation| operation.completed_ns.is_none()) {
+fn heading(failure: &Counterexample) -> Heading<'static> {
+    let mut legend = vec![(failure.accusation("this result"), Look::Square, ALARM)];
+    if failure.operations.iter().any(|operation| operation.completed_ns.is_none()) {
         legend.push(("unknown outcome".to_owned(), Look::Square, OPEN));
     }
     Heading { title: "The violation", unit: "", legend }

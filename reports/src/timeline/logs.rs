@@ -87,14 +87,13 @@ pub fn errors(run: &Path, is_wanted: impl Fn(&str, &str) -> bool) -> Option<Vec<
 /// The last telling line of each shape that a node has logged in this time.
 pub(super) fn telling(
     node: &Path,
-    wall_start_ns: Option<i64>,
+    clock: node_log::WallClock,
     time_ns: &std::ops::RangeInclusive<i64>,
 ) -> Vec<TimedLine> {
     let mut all = BTreeMap::new();
     node_log::whole_lines(node, |line| {
         let level = || trouble(line).or_else(|| RARE_STEP.is_match(line).then_some(Level::Info));
-        let time =
-            node_log::time_ns(line, wall_start_ns).filter(|at| time_ns.contains(at) && all.len() < KINDS_MAX);
+        let time = clock.time_ns(line).filter(|at| time_ns.contains(at) && all.len() < KINDS_MAX);
         if let Some((time_ns, level)) = time.and_then(|time_ns| Some((time_ns, level()?))) {
             all.insert(shape(line), TimedLine { time_ns, level, text: gist(line) });
         }

@@ -45,6 +45,8 @@ pub(crate) fn can_lead(first: &Violation, later: &Violation) -> bool {
         (_, Kind::Crash) | (Kind::Start | Kind::Checks | Kind::Liveness, _) => false,
         // A correct cluster survives the end of a process. But a node that has lost a thread can do anything.
         (Kind::Crash, _) => first.lives_on,
+        // Only a name that the user has chosen has a distinction. Two such promises are two failures.
+        (Kind::History, _) if first.distinction.is_some() && later.distinction.is_some() => false,
         // A stale read changes no data.
         (Kind::History, kind) if first.name == STALE_READ => {
             kind == Kind::History && later.name != LOST_WRITE
@@ -67,11 +69,17 @@ mod tests {
                 "stale" => (Kind::History, STALE_READ),
                 "lost" => (Kind::History, LOST_WRITE),
                 "diverged" => (Kind::Rule, name),
+                "overbooked" | "price" => (Kind::History, name),
                 _ => (Kind::Liveness, name),
             };
             let found =
                 Violation::new(kind, own, name).at(Some("n1"), second.map(|second| (second * 1e9) as u64));
-            Violation { lives_on: name == "thread", excuse: (name == "starved").then(String::new), ..found }
+            Violation {
+                distinction: (kind == Kind::History && own == name).then(String::new),
+                lives_on: name == "thread",
+                excuse: (name == "starved").then(String::new),
+                ..found
+            }
         };
         let all = Vec::from_iter(run.split(' ').map(violation));
         Vec::from_iter(leaders(&all).iter().map(|first| first.map_or("-", |first| &*all[first].evidence)))
@@ -85,6 +93,7 @@ mod tests {
             ("stale@4 lost@6 diverged@4.5 outage@9", "diverged diverged - diverged"),
             ("fatal outage@3 absent@9", "- fatal fatal"),
             ("lost@2 stale@3 diverged@9", "- lost lost"),
+            ("overbooked@2 price@3 outage@9", "- - overbooked"),
         ] {
             assert_eq!(led(run), expected, "{run}");
         }

@@ -16,7 +16,8 @@ const EVENTS_MAX: usize = 10;
 const CHARACTERS_MAX: usize = 130;
 
 pub(super) fn seconds(time_ns: i64) -> String {
-    format!("{:.3} s", time_ns as f64 / 1e9)
+    // The sentences of the checker cut off further digits too, so that one event has one time.
+    format!("{:.3} s", (time_ns / 1_000_000) as f64 / 1e3)
 }
 
 /// The parts that a status has, such as `leader, term 3, commit 10`.

@@ -97,9 +97,8 @@ fn tell(
         span.map_or([0; 2], |span| [span.start, span.end].map(|ns| ns.min(end_ns).cast_signed()));
     // A node logs errors while it starts and while the run stops it. Those explain nothing.
     let last_ns = if one.time_ns.is_some() { until_ns + AFTER_NS } else { i64::MAX };
-    let is_in_time = |line: &str| {
-        node_log::time_ns(line, results.wall_start_ns).is_none_or(|at| (0..=last_ns).contains(&at))
-    };
+    let is_in_time =
+        |line: &str| results.wall_clock().time_ns(line).is_none_or(|at| (0..=last_ns).contains(&at));
     let mut errors =
         logs::errors(sources.run, |node, line| accused.is_none_or(|own| own == node) && is_in_time(line))
             .unwrap_or_default();
@@ -234,7 +233,7 @@ impl Teller<'_, '_> {
             ((self.from_ns - BEFORE_NS).max(0)..=self.until_ns + AFTER_NS, Vec::new(), Vec::new());
         for (node, folder) in node_log::nodes(self.sources.run) {
             if self.accused.is_none_or(|own| own == node) {
-                let own = logs::telling(&folder, self.results.wall_start_ns, &time_ns);
+                let own = logs::telling(&folder, self.results.wall_clock(), &time_ns);
                 lines.extend(own.into_iter().map(|line| (node.clone(), line)));
             }
             if self.accused == Some(&node) {
@@ -269,6 +268,7 @@ fn operations(failure: &Counterexample) -> Vec<Event> {
     let event = |one: &ShownOperation| {
         let label = shortened(&one.label, DETAIL_CHARACTERS);
         let outcome = match one.completed_ns {
+            _ if one.culprit && failure.is_of_rule() => ", which breaks the rule",
             _ if one.culprit => ", which no order explains",
             Some(_) => "",
             None => ", with an unknown outcome",

@@ -45,6 +45,12 @@ violation(); draw();
 canvas.dispatchEvent(new PointerEvent("pointermove", { ...at,
   clientX: box.left + place((begin[bar] + drawn[bar]) / 2), clientY: box.top + lane[bar] * laneHeight + 12 }));
 seen.pointed = tip.hidden ? "" : tip.textContent;
+canvas.setPointerCapture = () => {};
+const onBar = { ...at, clientX: box.left + place((begin[bar] + drawn[bar]) / 2), clientY: box.top + lane[bar] * laneHeight + 12 };
+for (const name of ["pointerdown", "pointerup", "click"]) canvas.dispatchEvent(new PointerEvent(name, onBar));
+seen.clicked = chosen === bar;
+field("find").dispatchEvent(new KeyboardEvent("keydown", { key: "Enter" }));
+seen.wrapped = label(chosen);
 seen.tally = tally.textContent;
 const answer = document.createElement("pre");
 answer.id = "seen"; answer.textContent = JSON.stringify(seen).replace(/</g, "");
@@ -74,7 +80,8 @@ press("ArrowRight"); seen.later = view[0] - left;
 document.querySelector(".tools .strong").click();
 location.hash = document.querySelector(".tools .strong").getAttribute("href"); follow();
 seen.violation = [view[0] / 1e6, view[1] / 1e6];
-document.getElementById("all").click(); span("button"); draw();
+location.hash = ""; dispatchEvent(new Event("hashchange")); span("back");
+press("+"); document.getElementById("all").click(); span("button"); draw();
 const worst = points.lasted.indexOf(slowestUs), panel = panels.find((panel) => panel.draw === drawLatency);
 canvas.dispatchEvent(new PointerEvent("pointermove", at(place(points.at[worst]), latencyY(slowestUs, panel.top, panel.bottom))));
 seen.worst = tip.hidden ? "" : tip.textContent;
@@ -245,7 +252,7 @@ fn the_time_axis_zooms_describes_the_pointed_time_and_follows_links() {
     let Some(browser) = browser_or_skip() else { return };
     let seen = answer(&elements(&browser, &report().replace("</body>", AXIS_READER), 1200), "seen");
     let part = |name: &str| seen[name].as_f64().unwrap_or_else(|| panic!("{name}: {seen:#}"));
-    for name in ["all", "zero", "unfocused", "button"] {
+    for name in ["all", "zero", "unfocused", "back", "button"] {
         assert_eq!(part(name), 1.0, "{name}: {seen:#}");
     }
     assert_eq!(seen["dragged"], true, "the selected part fills the axis: {seen:#}");
@@ -262,7 +269,7 @@ fn the_time_axis_zooms_describes_the_pointed_time_and_follows_links() {
         "client300",
         "noden2",
         "faultkill@leader",
-        "leadern1, elected in term 2",
+        "leadernone known since n1 stopped",
     ] {
         assert!(worst.contains(words), "`{words}` is not in `{worst}`");
     }
@@ -311,5 +318,7 @@ fn zoom_keys_filter_and_hover_change_what_is_drawn() {
     assert_eq!(seen["hidden"], true);
     let pointed = seen["pointed"].as_str().unwrap_or_default();
     assert!(pointed.starts_with("read → 0client4operationreadkeyk0result0"), "{pointed}");
+    assert_eq!(seen["clicked"], true);
+    assert_eq!(seen["wrapped"], "write 500", "the search goes on at the start");
     assert!(seen["tally"].as_str().is_some_and(|tally| tally.ends_with(" of 1,000 visible")), "{seen:#}");
 }

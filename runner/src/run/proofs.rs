@@ -8,6 +8,7 @@ use rafture_checker::raft::samples::Answer;
 use rafture_checker::trace::{Role, Trace, TraceBody};
 use rafture_nemesis::fault::steering::Proof;
 use rafture_nemesis::injector::Visit;
+use rafture_reports::node_log::WallClock;
 use rafture_reports::{FaultSpan, RunFolder};
 use rafture_types::topology::Connectivity;
 use rafture_workloads::systems::System;
@@ -172,15 +173,16 @@ impl Reports {
         }
     }
 
-    /// A log whose lines have no time, or that of another zone, shows nothing.
+    /// A log whose lines have no time shows nothing.
     fn read_logs(&mut self, patterns: &LogFacts, run: &Path, record: &Record) {
         if patterns.kinds().next().is_none() {
             return;
         }
-        let (wall_start_ns, mut has_times) = (record.wall_start_ns(), false);
+        let clock = WallClock { start_ns: record.wall_start_ns(), length_ns: record.availability.end_ns };
+        let mut has_times = false;
         rafture_reports::node_log::each_line(run, |node, line| {
             let time_ns = || {
-                let time_ns = u64::try_from(rafture_reports::node_log::time_ns(line, wall_start_ns)?).ok();
+                let time_ns = u64::try_from(clock.time_ns(line)?).ok();
                 time_ns.filter(|&time_ns| time_ns < record.availability.end_ns)
             };
             has_times = has_times || time_ns().is_some();

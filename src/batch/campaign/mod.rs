@@ -39,6 +39,7 @@ use rafture_checker::verdict::Verdict;
 use rafture_reports::campaign::failures::Accepted;
 use rafture_reports::campaign::{Entry, Night, is_conclusive};
 use rafture_reports::results::violations::Violation;
+use rafture_reports::shortened;
 use rafture_reports::text_drawing::plain;
 use rafture_reports::{RunFolder, Store};
 use serde_json::json;
@@ -241,7 +242,10 @@ fn print_summary(folder: &Path, mut stored: Night) {
     print!("{}", stored.terminal());
 }
 
-/// The line that tells the user about a finished run.
+/// With the time of the night before it, a line of progress has at most 100 characters.
+const PROGRESS_CHARACTERS: usize = 91;
+
+/// What tells the user about a finished run. A reason that does not fit gets a line of its own.
 fn progress_line(stored: &Entry, accepted: &[Accepted]) -> String {
     let Entry { verdict, title, seconds, label, sentence, facts, .. } = stored;
     let signatures = facts.violations.iter().filter(|one| one.excuse.is_none()).map(Violation::signature);
@@ -251,10 +255,15 @@ fn progress_line(stored: &Entry, accepted: &[Accepted]) -> String {
     let rest = Some(Triaged::alone(stored, accepted).verdict())
         .filter(|rest| rest != verdict && *rest != Verdict::Valid);
     let rest = rest.map(|rest| format!("; {rest} without what is accepted")).unwrap_or_default();
-    format!(
-        "{verdict} {title} in {seconds:.1} s{}{rest}",
-        why.map(|why| format!(": {}", plain(&why))).unwrap_or_default()
-    )
+    let head = format!("{verdict} {title} in {seconds:.1} s");
+    let why = why.map(|why| format!(": {}", plain(&why))).unwrap_or_default();
+    // The summary has the whole reason.
+    let mut lines = vec![format!("{head}{why}{rest}")];
+    if lines[0].chars().count() > PROGRESS_CHARACTERS {
+        let parts = [&why, &rest].map(|part| part.trim_start_matches([':', ';', ' ']).to_owned());
+        lines = [head].into_iter().chain(parts).filter(|line| !line.is_empty()).collect();
+    }
+    Vec::from_iter(lines.iter().map(|line| shortened(line, PROGRESS_CHARACTERS - 1))).join("\n         ")
 }
 
 impl CampaignRun<'_> {

@@ -1,6 +1,6 @@
 //! Judges a history by the expressions in `[workloads.NAME.rules]`. Only successful operations count.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use rafture_checker::counterexample::{Counterexample, ShownOperation, shortened};
 use rafture_checker::history::{Datum, History, Operation, Outcome};
@@ -82,15 +82,35 @@ impl<'a> Judge<'a> {
 
     fn always(&self, condition: &Expression) -> Result<Ruling, String> {
         let mut ruling = Ruling::Unused(format!("the rule `{}` has applied to no operation", self.name));
-        for found in self.applied(|variables| condition.truth(variables)) {
-            let (operation, holds) = found?;
+        let mut judged = self.applied(|variables| condition.truth(variables));
+        while let Some((operation, holds)) = judged.next().transpose()? {
             if !holds {
-                let sentence = format!("{}, but `{condition}` does not hold for it", self.told(operation));
+                let later = Vec::from_iter(judged.flatten());
+                let (first, more) = (self.told(operation), self.further(&later));
+                let sentence = format!("{first}, but `{condition}` does not hold for it{more}");
                 return Ok(Ruling::Broken(self.failure(&[operation], sentence).into()));
             }
             ruling = Ruling::Kept;
         }
         Ok(ruling)
+    }
+
+    /// `. Later answers break it too: 12 of 30, from n1, n3, until 2.950 s`. `later` says for each whether it keeps the rule.
+    fn further(&self, later: &[(&Operation, bool)]) -> String {
+        let wrong = || later.iter().filter(|(_, holds)| !holds).map(|(one, _)| *one);
+        if wrong().next().is_none() {
+            return String::new();
+        }
+        let nodes = BTreeSet::from_iter(wrong().filter_map(|one| self.history.node(one)));
+        let nodes = (!nodes.is_empty()).then(|| format!(", from {}", Vec::from_iter(nodes).join(", ")));
+        let until_ns = wrong().filter_map(Operation::completed_ns).max().filter(|_| self.history.has_times());
+        format!(
+            ". Later answers break it too: {} of {}{}{}",
+            wrong().count(),
+            later.len(),
+            nodes.unwrap_or_default(),
+            until_ns.map(|ns| format!(", until {:.3} s", (ns / 1_000_000) as f64 / 1e3)).unwrap_or_default()
+        )
     }
 
     /// Compares each number with the greatest one of the operations that had ended before it began.
@@ -138,7 +158,7 @@ impl<'a> Judge<'a> {
             self.history.values.as_text(operation.key).map(|key| format!(" on {key}")).unwrap_or_default();
         let time = completed_ns
             .filter(|_| self.history.has_times())
-            .map(|ns| format!(" at {:.3} s", ns as f64 / 1e9));
+            .map(|ns| format!(" at {:.3} s", (ns / 1_000_000) as f64 / 1e3));
         format!("{} completed `{label}`{key}{}", process.client(), time.unwrap_or_default())
     }
 
