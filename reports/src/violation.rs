@@ -283,8 +283,12 @@ mod tests {
             said(std::slice::from_ref(&cut_off), &leaders),
             "n3 answered; it had been partitioned for 900 ms, and n4 was leader of term 7"
         );
-        let killed =
-            FaultSpan { nodes: vec!["n4".into()], affected: Vec::new(), ..fault("kill@leader", 1_600, None) };
+        let killed = FaultSpan {
+            kind: "kill".into(),
+            nodes: vec!["n4".into()],
+            affected: Vec::new(),
+            ..fault("kill@leader", 1_600, None)
+        };
         assert_eq!(said(&[killed], &leaders), "n3 answered", "a dead node does not lead");
         let slow = fault("delay=50ms@n3", 2_000, Some(2_040));
         assert_eq!(said(&[slow], &[]), "n3 answered; `delay=50ms@n3` had affected it for 20.0 ms");

@@ -168,7 +168,8 @@ def foreign(node, inner, period):
     def route(method, key, body):
         with node.store.lock:
             others = (value for one, value in node.store.values.items() if one != key)
-            value = next(others, None)
+            # A value below 1000 is not in the history, so rafture would blame the description.
+            value = next((value for value in others if len(value) > 3), None)
         if method == "GET" and value and node.is_due() and is_turn():
             return 200, value
         return inner(method, key, body)

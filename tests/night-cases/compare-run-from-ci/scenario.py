@@ -6,7 +6,7 @@ import shutil
 from steps import expect, failed_run
 
 os.mkdir("runner")
-for file in ("store.toml", "store.py", "server.py"):
+for file in ("store.toml", "store.py", "server.py", "orders.py"):
     shutil.copy(file, "runner")
 with open("runner/switches", "w") as switches:
     switches.write("rust")
