@@ -31,8 +31,8 @@ pub struct Timeline {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Event {
     pub time_ns: i64,
-    pub source: Source,
     pub node: Option<String>,
+    pub source: Source,
     pub text: String,
 }
 
