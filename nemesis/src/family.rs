@@ -135,15 +135,15 @@ impl Family {
 
     /// The inode numbers of the sockets that listen on `port`, in the network namespace of the family.
     fn listeners(&self, port: u16) -> Vec<u64> {
-        // The first process of a daemon has ended.
-        let living = self.members.keys().min_by_key(|&&id| id != self.first);
-        let Some(process) = living.and_then(|id| Process::new(id.cast_signed()).ok()) else {
-            return Vec::new();
+        let seen_by = |id: &u32| {
+            let process = Process::new(id.cast_signed()).ok()?;
+            let sockets = [process.tcp(), process.tcp6()].into_iter().flatten().flatten();
+            let listening = sockets
+                .filter(|socket| socket.state == TcpState::Listen && socket.local_address.port() == port);
+            Some(Vec::from_iter(listening.map(|socket| socket.inode))).filter(|inodes| !inodes.is_empty())
         };
-        let sockets = [process.tcp(), process.tcp6()].into_iter().flatten().flatten();
-        let listening =
-            sockets.filter(|socket| socket.state == TcpState::Listen && socket.local_address.port() == port);
-        listening.map(|socket| socket.inode).collect()
+        // A member that is just ending sees no socket, such as the middle process of a daemon that forks twice.
+        self.members.keys().find_map(seen_by).unwrap_or_default()
     }
 
     /// Whether this thread belongs to a member.

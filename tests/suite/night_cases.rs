@@ -56,6 +56,14 @@ mod shards;
 
 const VALID: (&str, &str, &str) = ("case.txt", "\n1\n", "\n0\n");
 const FOLLOWED: (&str, &str, &str) = ("case.txt", "\n0 4\n", "\n0\n");
+/// The first process ends after the server has answered. At that time, the middle process has begun to end.
+const SLOW_DOUBLE_FORK: &str = "import ctypes, threading, time
+if os.fork():
+    time.sleep(1.5)
+    sys.exit(0)
+if os.fork():
+    threading.Thread(target=time.sleep, args=[60]).start()
+    ctypes.CDLL(None).pthread_exit(0)";
 
 cases! {
     check_clock_step_hint;
@@ -131,7 +139,8 @@ cases! {
     only_stale_reads_stay_green;
     server_daemonizes,
         [("server.py", "os.setsid()", ""), FOLLOWED],
-        [("server.py", "if os.fork():", "if os.fork() or os.fork():"), FOLLOWED];
+        [("server.py", "if os.fork():", "if os.fork() or os.fork():"), FOLLOWED],
+        [("server.py", "if os.fork():\n    sys.exit(0)", SLOW_DOUBLE_FORK), FOLLOWED];
     #[ignore = "second tier: needs network namespaces"]
     peers_by_name,
         [("server.py", "serve(sys", "assert sys.argv[1].startswith(socket.gethostbyname(socket.gethostname()) + ':')\nserve(sys")],
