@@ -1,7 +1,7 @@
 # For `.ci/run`: installs the servers and tools that every run needs. A slow part lists its further packages itself.
 export DEBIAN_FRONTEND=noninteractive
 servers=$PWD/target/servers
-export PATH=$PATH:$servers/consul/bin:$servers/nomad/bin:$servers/mongod/bin:$servers/vault/bin:$servers/actionlint/bin:$servers/go/bin
+export PATH=$PATH:$servers/consul/bin:$servers/nomad/bin:$servers/mongod/bin:$servers/vault/bin:$servers/actionlint/bin:$servers/go/bin:$servers/geckodriver/bin
 
 # Installs the packages that are missing. Each line has a file or a program that tells whether its packages are there.
 install_packages() {
@@ -16,7 +16,8 @@ install_systems() {
     install_packages <<'END'
 etcd                            etcd-server
 python3                         python3 python3-pip
-chromium                        chromium
+chromedriver                    chromium chromium-driver
+firefox-esr                     firefox-esr
 nft                             nftables
 mkfs.ext4                       e2fsprogs
 javac                           default-jdk-headless
@@ -46,5 +47,6 @@ mongod  mongodb
 vault   vault
 go      go-nocgo=1.26
 actionlint actionlint
+geckodriver geckodriver
 END
 }

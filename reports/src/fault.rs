@@ -57,6 +57,26 @@ pub struct LeaderChange {
     pub term: u64,
 }
 
+/// The file of a run with the leaders that its nodes have reported.
+pub const SEEN_LEADERS: &str = "leaders.jsonl";
+
+/// A line of that file: the first time at which a node was seen to lead, after another one.
+#[derive(serde::Serialize, serde::Deserialize)]
+pub struct Seen {
+    pub time: i64,
+    pub node: String,
+    /// 0 if it is not known.
+    #[serde(default)]
+    pub term: u64,
+}
+
+/// The content of that file. A run with traces has none.
+pub fn seen_leaders(run: &std::path::Path) -> Vec<LeaderChange> {
+    let text = std::fs::read_to_string(run.join(SEEN_LEADERS)).unwrap_or_default();
+    let seen = text.lines().map_while(|line| serde_json::from_str(line).ok());
+    seen.map(|Seen { time, node, term }| LeaderChange { time_ns: time, node, term }).collect()
+}
+
 impl LeaderChange {
     /// When one of these faults has killed this leader. A node that comes back must be elected again.
     pub(crate) fn killed_ns(&self, faults: &[FaultSpan]) -> Option<u64> {

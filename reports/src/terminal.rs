@@ -9,6 +9,9 @@ use crate::results::Results;
 use crate::text_drawing::drawing;
 use crate::wording::{self, visible};
 
+/// Longer lines are hard to read.
+pub(crate) const WIDTH_MAX: usize = 100;
+
 /// The terminal, or the file, that the text is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Screen {
@@ -94,6 +97,21 @@ pub(crate) fn push_table(text: &mut String, table: &[Row], color: bool) {
         let style = if number == 0 { DIM } else { PLAIN };
         line(text, &paint(cells.trim_end(), style, color));
     }
+}
+
+/// Lines of at most `width` characters; a longer word gets a line of its own.
+pub(crate) fn broken(text: &str, width: usize) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for word in text.split_whitespace() {
+        match lines.last_mut() {
+            Some(last) if last.chars().count() + 1 + word.chars().count() <= width => {
+                *last += " ";
+                *last += word;
+            }
+            _ => lines.push(word.to_owned()),
+        }
+    }
+    lines
 }
 
 fn line(text: &mut String, content: &str) {

@@ -118,6 +118,7 @@ fn counterexample(run: &RunView<'_>) -> Option<String> {
         history,
         faults: run.faults,
         command: Some(&results.command),
+        has_report: true,
     }))
 }
 

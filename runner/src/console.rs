@@ -5,8 +5,9 @@
 
 use std::fmt::Arguments;
 use std::io::{self, ErrorKind, Write};
-use std::sync::OnceLock;
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
+use indicatif::{ProgressBar, ProgressStyle};
 use rafture_workloads::systems::described::Secrets;
 
 #[macro_export]
@@ -45,13 +46,45 @@ pub struct Messages;
 
 impl Write for Messages {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        io::stderr().write_all(Secrets::known().mask(&String::from_utf8_lossy(bytes)).as_bytes())?;
+        let write =
+            || io::stderr().write_all(Secrets::known().mask(&String::from_utf8_lossy(bytes)).as_bytes());
+        let status = status().clone();
+        status.map_or_else(write, |line| line.suspend(write))?;
         Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+/// The last line of a terminal, which changes. Messages appear above it. It disappears when it is dropped.
+pub struct StatusLine(ProgressBar);
+
+impl StatusLine {
+    /// `None` if the standard error is no terminal.
+    pub fn open() -> Option<StatusLine> {
+        let style = ProgressStyle::with_template("{wide_msg}").expect("the template is constant");
+        let line = Some(ProgressBar::no_length().with_style(style)).filter(|line| !line.is_hidden());
+        status().clone_from(&line);
+        line.map(StatusLine)
+    }
+
+    pub fn show(&self, text: String) {
+        self.0.set_message(text);
+    }
+}
+
+impl Drop for StatusLine {
+    fn drop(&mut self) {
+        *status() = None;
+        self.0.finish_and_clear();
+    }
+}
+
+fn status() -> MutexGuard<'static, Option<ProgressBar>> {
+    static LINE: Mutex<Option<ProgressBar>> = Mutex::new(None);
+    LINE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Why some of the standard output was lost, if so.

@@ -52,7 +52,7 @@ pub fn watch(reaction: &'static str) -> Result<watch::Receiver<bool>, Error> {
             signals.next().await;
             let first = Instant::now();
             stop.send_replace(true);
-            tracing::info!("\nstopping: {reaction} (press Ctrl-C again to quit at once)");
+            tracing::info!("\nstopping: {reaction}\npress Ctrl-C again to quit at once");
             signals.next().await;
             while first.elapsed() < SAME_REQUEST {
                 signals.next().await;

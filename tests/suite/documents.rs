@@ -178,3 +178,12 @@ fn the_table_of_findings_in_the_manual_follows_from_the_full_list() {
         assert!(row.ends_with(&format!(" | {cells} |")), "{row} must end with {cells}");
     }
 }
+
+#[test]
+fn the_manual_has_each_flag_that_the_command_of_a_run_can_have() {
+    let manual = String::from_iter(pages(&root().join("docs")).iter().flat_map(fs::read_to_string));
+    let flag = regex::Regex::new("--[a-z-]+").expect("a pattern");
+    let flags = |text| BTreeSet::from_iter(flag.find_iter(text).map(|found| found.as_str()));
+    let help = end(&mut rafture("run --help")).out;
+    assert_eq!(Vec::from_iter(flags(&help).difference(&flags(&manual))), [&""; 0]);
+}

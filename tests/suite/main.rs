@@ -26,6 +26,7 @@ mod hosts;
 mod images;
 mod installation;
 mod libraries;
+mod links;
 mod maelstrom;
 mod misbehaviour;
 mod night_cases;
@@ -56,6 +57,9 @@ mod tune;
 mod tune_own;
 mod tutorial;
 mod verdicts;
+#[path = "../../reports/tests/suite/webdriver.rs"]
+#[allow(dead_code, reason = "the tests of the reports use the rest")]
+mod webdriver;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_rafture");
 const REPOSITORY: &str = env!("CARGO_MANIFEST_DIR");

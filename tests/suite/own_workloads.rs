@@ -115,6 +115,7 @@ fn a_mistake_in_a_workload_gets_one_line_with_its_place() {
         ("grows = ", "always = 'true', grows = ", "exactly one of"),
         ("model = \"register.py\"", "", "nothing that judges it"),
         ("\"cas-register\"", "\"cas-registr\"", "names no file"),
+        ("keep.seen", "kind = 'store', keep.seen", "names no kind of nodes"),
         ("keys = 7", "keys = 0", "from 1 to 1000"),
         ("workloads.modelled", "workloads.bank", "name of a built-in workload"),
         ("client = \"resp\"", "client = \"etcd\"", "needs another `client`"),
@@ -273,4 +274,29 @@ fn the_locks_of_etcd_lose_an_update_only_without_a_fencing_token() {
         let Some(run) = Run::in_folder(in_repository("examples/workloads"), &line) else { return };
         run.assert_ends(*code, "");
     });
+}
+
+#[test]
+#[ignore = "second tier: slow, and always in CI"]
+fn an_operation_goes_to_the_kind_that_it_names_and_that_kind_may_be_down() {
+    need!(has_python());
+    let folder = Folder::copy_of(&["server"]);
+    folder.edit("parts.toml", "[kinds]", "[kinds]\ndoor = { count = 1, clients = false }");
+    folder.edit(
+        "parts.toml",
+        "--{kind}\"",
+        "--store\", { if = \"kind != 'store'\", then = [\"--gateway\"] }",
+    );
+    folder.edit("parts.toml", "raft = false", "raft = false\nserves = 'up.store == 2'");
+    folder.edit("parts.toml", "operations.acquire = { ", "operations.acquire = { kind = 'door', ");
+    let faults = "--faults kill@all:door+0s..3s --interval 1s --time-limit 5s";
+    folder
+        .end(&format!("run --system parts.toml --workload locks --seed 1 {faults}"))
+        .assert_says(0, "valid");
+    let history = folder.read("runs/latest/history.jsonl");
+    let events = Vec::from_iter(history.lines().filter_map(|line| line.parse::<Value>().ok()));
+    for (f, node) in [("acquire", "n1"), ("release", "n4")] {
+        let mut own = events.iter().filter(|event| event["f"] == f).peekable();
+        assert!(own.peek().is_some() && own.all(|event| event["node"] == node), "{f}: {history}");
+    }
 }

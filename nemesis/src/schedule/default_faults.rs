@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::fault::FaultSpec;
 
-const USUAL: &str = "kill,pause,partition,partition,power-loss";
+const USUAL: &str = "kill,pause,partition,power-loss";
 /// For short runs, and where disk faults are not possible.
 const FEW: &str = "kill,pause,partition";
 /// For systems whose nodes lose their data when they are killed.

@@ -164,7 +164,7 @@ impl Entry {
     }
 
     /// Its label with its system. Nights compare their runs without a signature by this text.
-    pub(super) fn cause(&self) -> String {
+    pub fn cause(&self) -> String {
         let label = if self.label.is_empty() { &self.verdict.to_string() } else { &self.label };
         format!("{label} ({})", self.system)
     }

@@ -177,7 +177,7 @@ impl FailureGroup {
             && cause.status != Status::Accepted
     }
 
-    /// What it needs, how often it repeats, and how to accept it.
+    /// What it needs, how often it repeats, and why it is accepted.
     pub(super) fn notes(&self) -> Vec<String> {
         let repeats = self.shrunk.as_ref().map(|Shrunk { needs, failed, tries, .. }| match failed {
             0 => format!("It did not happen again in {}.", counted((*tries).into(), "trial")),
@@ -187,15 +187,21 @@ impl FailureGroup {
                 counted((*tries).into(), "trial")
             ),
         });
+        let about = self.circumstances.notes(self.runs, &self.command).into_iter().chain(repeats);
+        let reason = self.reason.as_ref().map(|reason| format!("Accepted: {reason}"));
+        // The warning of a failure that is not accepted stands with the other points on the known failures.
+        let warning = self.warning.clone().filter(|_| self.status == Status::Accepted);
+        about.filter(|_| self.follows.is_none()).chain(reason).chain(warning).collect()
+    }
+
+    /// How to test a fix, and how to accept it.
+    pub(super) fn steps(&self) -> Vec<String> {
+        let compare = self.compare.as_ref().filter(|_| self.follows.is_none());
         // A missing sync is often accepted. The same loss after a mere kill is another bug.
         let with = if self.needs_power_loss { format!(" --with {POWER_LOSS}") } else { String::new() };
-        let acceptance = match &self.reason {
-            Some(reason) => format!("Accepted: {reason}"),
-            None => format!("To accept it: `rafture campaign accept {}{with} --reason TEXT`", self.signature),
-        };
-        let compare = self.compare.as_ref().map(|command| format!("To test a fix: `{command}`"));
-        let about =
-            self.circumstances.notes(self.runs, &self.command).into_iter().chain(repeats).chain(compare);
-        about.filter(|_| self.follows.is_none()).chain([acceptance]).chain(self.warning.clone()).collect()
+        let accept =
+            format!("To accept it: `rafture campaign accept {}{with} --reason TEXT`", self.signature);
+        let compare = compare.map(|command| format!("To test a fix: `{command}`"));
+        compare.into_iter().chain(self.reason.is_none().then_some(accept)).collect()
     }
 }

@@ -21,6 +21,8 @@ pub(crate) struct Group<'a> {
     pub(crate) sentence: &'a str,
     pub(crate) command: &'a str,
     pub(crate) notes: Vec<String>,
+    /// What the user can do with it, each with a command.
+    pub(crate) steps: Vec<String>,
     pub(crate) story: Option<&'a Timeline>,
     /// Lines of the logs, each after a sentence that counts it.
     pub(crate) quotes: Vec<(String, &'a str)>,
@@ -32,7 +34,7 @@ impl<'a> Group<'a> {
     /// One of runs that prove nothing, with the sentence and the command of the first.
     fn of(title: String, entries: Vec<&'a Entry>) -> Group<'a> {
         let Entry { verdict, sentence, command, .. } = entries[0];
-        let (status, is_failure, notes, story, quotes, consequences) = Default::default();
+        let (status, is_failure, notes, steps, story, quotes, consequences) = Default::default();
         Group {
             title,
             verdict: *verdict,
@@ -42,10 +44,15 @@ impl<'a> Group<'a> {
             status,
             is_failure,
             notes,
+            steps,
             story,
             quotes,
             consequences,
         }
+    }
+
+    pub(super) fn all_notes(&self) -> impl Iterator<Item = &String> {
+        self.notes.iter().chain(&self.steps)
     }
 
     /// `None` if the night has none of its runs.
@@ -58,6 +65,7 @@ impl<'a> Group<'a> {
             sentence: &failure.sentence,
             command: &failure.command,
             notes: failure.notes(),
+            steps: failure.steps(),
             story: failure.story.as_ref().filter(|story| story.has_content()),
             quotes: failure.circumstances.quotes(failure.runs),
             ..Group::of(format!("{} ({})", failure.signature, failure.system), entries)

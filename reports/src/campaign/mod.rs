@@ -10,7 +10,7 @@
 //! | `coverage`, `situations` | what all nights have reached |
 //! | `names` | the signatures that can exist |
 //! | `groups`, `overview` | what each summary lists |
-//! | `text`, `page` | Markdown, JUnit and the terminal; HTML |
+//! | `text`, `terminal`, `page` | Markdown and JUnit; one screen; HTML |
 
 pub mod circumstances;
 pub mod coverage;
@@ -22,6 +22,7 @@ pub mod names;
 mod overview;
 mod page;
 mod situations;
+mod terminal;
 mod text;
 
 use std::collections::{BTreeMap, BTreeSet};

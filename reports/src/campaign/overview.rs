@@ -26,14 +26,23 @@ impl Night {
         }
     }
 
-    /// One sentence for each thing that the night could not test.
-    pub(super) fn about_untested(&self) -> Vec<String> {
+    /// One sentence for each thing that the night could not test. With `shows_groups`, the reader has just seen each group of runs.
+    pub(super) fn about_untested(&self, shows_groups: bool) -> Vec<String> {
         let missed = self.canaries.iter().filter(|canary| !canary.is_found).map(super::text::canary_sentence);
         let mut all = Vec::from_iter(missed.chain(self.untested.iter().map(|one| one.sentence.clone())));
         all.extend(self.setup.is_unfinished.then(|| "The night has not made all of its runs.".into()));
         let mut groups = self.groups();
+        // Several points can rest on one group of runs. Only the first place has its reason.
         groups.retain(|group| {
-            !group.is_failure && all.iter().all(|said| !said.ends_with(&brief(group.sentence)))
+            let (reason, mut is_said) = (brief(group.sentence), shows_groups);
+            for point in all.iter_mut().filter(|_| !group.is_failure) {
+                if let Some(rest) = point.strip_suffix(&reason).filter(|rest| !rest.is_empty()) {
+                    let length = if is_said { rest.trim_end().len() } else { point.len() };
+                    point.truncate(length);
+                    is_said = true;
+                }
+            }
+            !group.is_failure && !is_said
         });
         all.extend(groups.iter().take(CAUSES_MAX).map(|group| {
             let runs = counted(group.entries.len() as u64, "run");
@@ -77,7 +86,9 @@ impl Night {
             self.groups().iter().any(|group| group.is_failure && group.status != Some(Status::Accepted));
         let (mut all, verdict) = (Vec::new(), self.verdict);
         if has_failed {
-            all.push("Open the report of each failure, and repeat it with its command. Fix it, or accept it with a reason.");
+            all.push(
+                "Open the report of each failure, and repeat it. Then fix it, or accept it with a reason.",
+            );
         }
         if self.canaries.iter().any(|canary| !canary.is_found) {
             all.push("Repeat the canary's run. Check that the server keeps its data in `{folder}`, and that the clients read it.");
@@ -89,6 +100,7 @@ impl Night {
         {
             all.push(match self.groups().iter().all(|group| group.is_failure) {
                 true => "If the night was too short for its runs, give it a longer `--time-budget`.",
+                false if verdict == Verdict::Harness => "Repeat the first run that proved nothing, and read its logs. `rafture doctor SYSTEM` tests the set-up step by step.",
                 false => "Read the reports of the runs that proved nothing. The first of each cause has kept its logs.",
             });
         }

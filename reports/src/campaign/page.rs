@@ -1,7 +1,9 @@
 //! `night.html`: one night of a campaign as a self-contained page, with links to the reports of its runs.
 
+use std::collections::BTreeSet;
+use std::path::Path;
+
 use maud::{Markup, html};
-use rafture_checker::verdict::Verdict;
 
 use super::circumstances::SharedError;
 use super::failures::Status;
@@ -16,16 +18,29 @@ use crate::wording::{capitalized, counted, duration, rate};
 
 /// At most this many runs of one cause are listed with it. The table of all runs has the others.
 const LISTED_MAX: usize = 4;
+const NO_REPORT: &str = "Some reports are deleted. A night keeps only those of its first runs, and of the first runs with each failure. `rafture prune` deletes old ones.";
 
 impl Night {
-    /// The night as a page. `link` returns the address of a run's report.
-    pub fn html(&self, link: &dyn Fn(&str) -> String) -> String {
+    /// Forgets the folders of the runs that this store no longer has, so that no link leads to them. Returns whether there were any.
+    pub fn forget_deleted_runs(&mut self, store: &Path) -> bool {
+        let is_deleted = |run: &mut String| !store.join(run).is_dir();
+        let deleted =
+            self.entries.iter_mut().filter_map(|entry| entry.run.take_if(is_deleted).map(|_| entry.cell));
+        let deleted = BTreeSet::from_iter(deleted);
+        for failure in &mut self.failures {
+            failure.compare.take_if(|_| failure.cells.first().is_some_and(|cell| deleted.contains(cell)));
+        }
+        !deleted.is_empty()
+    }
+
+    /// The night as a page. `folder` returns the address of a run's folder, with its last slash.
+    pub fn html(&self, folder: &dyn Fn(&str) -> String) -> String {
         let title = format!("{} · {} · {}", self.verdict, self.name, self.night);
-        document(&title, &[STYLE], &self.content(link), &html! {}, &[SCRIPT])
+        document(&title, &[STYLE], &self.content(folder), &html! {}, &[SCRIPT])
     }
 
     /// The same without the frame of the page.
-    pub(crate) fn content(&self, link: &dyn Fn(&str) -> String) -> Markup {
+    pub(crate) fn content(&self, folder: &dyn Fn(&str) -> String) -> Markup {
         let verdict = self.verdict;
         html! {
             header class=(verdict) {
@@ -34,7 +49,7 @@ impl Night {
                 p.why { (sentence(self)) }
             }
             (overview(self))
-            (failures(self, link))
+            (failures(self, folder))
             @if let Some(lines) = &self.line_coverage { (lines.section()) }
             @if !self.notes().is_empty() { section {
                 h2 { "How the night was made" }
@@ -69,22 +84,32 @@ impl Night {
                 @else { p { "There are no figures: no run without crash images was valid on a machine that was not overloaded." } }
                 @if let Some(note) = overload_note(self) { p.note { (prose(&note)) } }
             } }
-            (runs(self, link))
+            (runs(self, folder))
         }
     }
 }
 
 /// The first screen.
 fn overview(night: &Night) -> Markup {
-    let (groups, untested, advice) = (night.groups(), night.about_untested(), night.advice());
+    let (groups, untested, advice) = (night.groups(), night.about_untested(false), night.advice());
     let failed = groups.iter().enumerate().filter(|(_, group)| group.is_failure);
     let (accepted, failed): (Vec<_>, Vec<_>) =
         failed.partition(|(_, group)| group.status == Some(Status::Accepted));
+    let advice = html! {
+        h2 { (ADVICE) }
+        @if advice.is_empty() { p { "Nothing." } }
+        ul { @for (number, (sentence, line)) in advice.iter().enumerate() { li {
+            (prose(sentence)) @if !line.is_empty() { (command(&format!("advice-{number}"), line)) }
+        } } }
+    };
+    // A night without a result is of no use until its set-up works.
+    let has_result = super::is_conclusive(night.verdict);
     html! {
         section.overview {
+            @if !has_result { (advice) }
             h2 { "What failed" }
             @if failed.is_empty() {
-                p { @if night.verdict == Verdict::Valid { "Nothing new." } @else { "This night cannot tell. The next list says why." } }
+                p { @if has_result { "Nothing new." } @else { "This night cannot tell. The next list says why." } }
             }
             ul {
                 @for (number, group) in failed.iter().take(LISTED_MAX) { li {
@@ -99,23 +124,19 @@ fn overview(night: &Night) -> Markup {
             h2 { (UNTESTED) }
             @if untested.is_empty() { p { "Each run had a result." } }
             ul { @for line in &untested { li { (prose(&capitalized(line))) } } }
-            h2 { (ADVICE) }
-            @if advice.is_empty() { p { "Nothing." } }
-            ul { @for (number, (sentence, line)) in advice.iter().enumerate() { li {
-                (prose(sentence)) @if !line.is_empty() { (command(&format!("advice-{number}"), line)) }
-            } } }
+            @if has_result { (advice) }
         }
     }
 }
 
-fn failures(night: &Night, link: &dyn Fn(&str) -> String) -> Markup {
+fn failures(night: &Night, folder: &dyn Fn(&str) -> String) -> Markup {
     let (groups, gone) = (night.groups(), night.gone());
     let (failed, open): (Vec<_>, Vec<_>) = groups.iter().enumerate().partition(|(_, group)| group.is_failure);
     html! {
         @for (title, groups) in [("Each failure", failed), ("Runs that prove nothing", open)] {
             @if !groups.is_empty() { section {
                 h2 { (title) }
-                @for (number, group) in groups { (card(number, group, night, link)) }
+                @for (number, group) in groups { (card(number, group, night, folder)) }
             } }
         }
         @if !gone.is_empty() { section {
@@ -125,7 +146,7 @@ fn failures(night: &Night, link: &dyn Fn(&str) -> String) -> Markup {
     }
 }
 
-fn card(number: usize, group: &Group<'_>, night: &Night, link: &dyn Fn(&str) -> String) -> Markup {
+fn card(number: usize, group: &Group<'_>, night: &Night, folder: &dyn Fn(&str) -> String) -> Markup {
     let count = group.entries.len();
     // Runs that prove nothing can have one cause and different reasons.
     let reason = |entry: &Entry| {
@@ -148,18 +169,20 @@ fn card(number: usize, group: &Group<'_>, night: &Night, link: &dyn Fn(&str) -> 
             @if let Some(story) = group.story { (story.html()) }
             @for (sentence, line) in &group.quotes { p.quoted { (sentence) ": " code { (line) } } }
             (command(&format!("command-{number}"), group.command))
-            @for note in &group.notes { p { (prose(note)) } }
+            @let example = group.entries[0];
+            (page::folder_of_command(&example.system, example.run.as_deref().map(folder).as_deref()))
+            @for note in group.all_notes() { p { (prose(note)) } }
             @if !group.consequences.is_empty() {
                 p { strong { (CONSEQUENCES) } }
                 ul { @for later in &group.consequences { li {
                     (prose(&later.title)) ", in " (counted(later.entries.len() as u64, "run")) ". " (prose(&brief(later.sentence)))
-                    @for note in &later.notes { " " span.note { (prose(note)) } }
-                    " " span.note { "Example: " (name(later.entries[0], link)) }
+                    @for note in later.all_notes() { " " span.note { (prose(note)) } }
+                    " " span.note { "Example: " (name(later.entries[0], folder)) }
                 } } }
             }
             p.note {
                 @for entry in group.entries.iter().take(LISTED_MAX) {
-                    (name(entry, link)) @if let Some(reason) = reason(entry) { ". " (prose(&reason)) } br;
+                    (name(entry, folder)) @if let Some(reason) = reason(entry) { ". " (prose(&reason)) } br;
                 }
                 @if count > LISTED_MAX { "and " (count - LISTED_MAX) " more" }
             }
@@ -167,16 +190,16 @@ fn card(number: usize, group: &Group<'_>, night: &Night, link: &dyn Fn(&str) -> 
     }
 }
 
-fn name(entry: &Entry, link: &dyn Fn(&str) -> String) -> Markup {
+fn name(entry: &Entry, folder: &dyn Fn(&str) -> String) -> Markup {
     html! {
         @match &entry.run {
-            Some(run) => a href=(link(run)) { (entry.title) },
-            None => (entry.title),
+            Some(run) => a href={ (folder(run)) "report.html" } { (entry.title) },
+            None => { (entry.title) " " span.note { "(no report)" } },
         }
     }
 }
 
-fn runs(night: &Night, link: &dyn Fn(&str) -> String) -> Markup {
+fn runs(night: &Night, folder: &dyn Fn(&str) -> String) -> Markup {
     let times = &night.recovery_times;
     let columns = [
         Text("run"),
@@ -191,7 +214,7 @@ fn runs(night: &Night, link: &dyn Fn(&str) -> String) -> Markup {
     let rows = html! {
         @for entry in &night.entries {
             tr {
-                td { (name(entry, link)) @if let Some(seed) = entry.seed { small { "seed " (seed) } } }
+                td { (name(entry, folder)) @if let Some(seed) = entry.seed { small { "seed " (seed) } } }
                 td {
                     span class=(format!("verdict {}", entry.verdict)) { (entry.verdict) }
                     @if let Some(rest) = night.remainders.get(&entry.cell) { small { "counts as " (rest.verdict) } }
@@ -212,6 +235,7 @@ fn runs(night: &Night, link: &dyn Fn(&str) -> String) -> Markup {
                 summary { (counted(night.entries.len() as u64, "run")) }
                 (table("All runs of the night", columns, &rows))
             }
+            @if night.entries.iter().any(|entry| entry.run.is_none()) { p.note { (prose(NO_REPORT)) } }
         }
     }
 }

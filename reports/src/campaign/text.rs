@@ -1,4 +1,4 @@
-//! One night as text: Markdown and JUnit for CI servers, and a few lines for the terminal.
+//! One night as text: Markdown and JUnit for CI servers.
 
 use std::fmt::Write;
 
@@ -77,47 +77,12 @@ impl Night {
             Vec::from_iter(sentences.iter().map(|sentence| (plain(sentence), String::new())))
         };
         let (lines, untested) =
-            (without_commands(self.about_lines()), without_commands(self.about_untested()));
+            (without_commands(self.about_lines()), without_commands(self.about_untested(false)));
         let advice =
             self.advice().into_iter().map(|(sentence, command)| (plain(sentence), plain(command))).collect();
         [(LINES, lines), (UNTESTED, untested), (ADVICE, advice)]
             .into_iter()
             .filter(|(_, lines)| !lines.is_empty())
-    }
-
-    /// The night for the terminal.
-    pub fn terminal(&self) -> String {
-        let verdict = self.verdict;
-        let mut text =
-            format!("{} {}: {verdict}\n  {}\n", plain(&self.name), plain(&self.night), sentence(self));
-        text.extend(self.notes().iter().map(|note| format!("  {}\n", plain(note))));
-        // The page has the few drawn runs that prove nothing. Here they would hide the failures.
-        let shows_all = !self.setup.is_exploring || !matches!(verdict, Verdict::Valid | Verdict::Invalid);
-        for group in self.groups().iter().filter(|group| shows_all || group.is_failure) {
-            let new = if group.status == Some(Status::New) { ", new" } else { "" };
-            let _ = writeln!(text, "\n  {} × {}{new}", group.entries.len(), plain(&group.title));
-            let story = group.story.iter().flat_map(|story| story.lines()).map(|line| format!("  {line}"));
-            let quotes = group.quotes.iter().take(1).map(|(sentence, line)| format!("{sentence}: {line}"));
-            let run = group.entries[0].run.clone().into_iter().chain([group.command.into()]);
-            let lines = [group.sentence.into()].into_iter().chain(story).chain(quotes).chain(run);
-            for line in lines.chain(group.notes.clone()).chain(consequences(group, "  ")) {
-                let _ = writeln!(text, "    {}", plain(&line));
-            }
-        }
-        text.extend(self.gone().iter().map(|line| format!("\n  {}\n", plain(line))));
-        for (title, lines) in self.open_points() {
-            text += &format!("\n  {}\n", title.to_lowercase());
-            let lines = lines.into_iter().flat_map(<[String; 2]>::from).filter(|line| !line.is_empty());
-            text.extend(lines.map(|line| format!("    {line}\n")));
-        }
-        text.extend(self.line_coverage.as_ref().map(LineCoverage::terminal));
-        let figures = figures(self);
-        if figures.len() > 1 {
-            text.push('\n');
-            crate::terminal::push_table(&mut text, &figures, false);
-        }
-        text.extend(overload_note(self).map(|note| format!("\n  {note}\n")));
-        text
     }
 
     /// `junit.xml`. Accepted failures pass, and each test has the same name in each night.
@@ -173,10 +138,10 @@ impl Night {
 }
 
 /// The failures below a cause, each with its sentence and its notes.
-fn consequences(group: &Group<'_>, indent: &str) -> Vec<String> {
+pub(super) fn consequences(group: &Group<'_>) -> Vec<String> {
     let lines = group.consequences.iter().flat_map(|later| {
-        let head = format!("{indent}{} × {}: {}", later.entries.len(), later.title, brief(later.sentence));
-        [head].into_iter().chain(later.notes.iter().map(|note| format!("{indent}{indent}{note}")))
+        let head = format!("{} × {}: {}", later.entries.len(), later.title, brief(later.sentence));
+        [head].into_iter().chain(later.all_notes().cloned())
     });
     group.consequences.first().map(|_| CONSEQUENCES.to_owned()).into_iter().chain(lines).collect()
 }
@@ -186,7 +151,7 @@ fn details(text: &mut String, group: &Group<'_>) {
     let _ = writeln!(text, "{}\n", cell(group.sentence));
     text.extend(group.story.map(Timeline::markdown));
     let quotes = group.quotes.iter().take(1).map(|(sentence, line)| format!("{sentence}: {line}"));
-    for note in quotes.chain(group.notes.clone()).chain(consequences(group, "")) {
+    for note in quotes.chain(group.all_notes().cloned()).chain(consequences(group)) {
         let _ = writeln!(text, "{}\n", cell(&note));
     }
     for entry in group.entries.iter().take(LISTED_MAX) {

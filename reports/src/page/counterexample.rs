@@ -43,6 +43,8 @@ pub struct CounterexamplePage<'a> {
     pub faults: &'a [FaultSpan],
     /// The command that repeats the run or the check.
     pub command: Option<&'a str>,
+    /// Whether the page lies beside the report of a run.
+    pub has_report: bool,
 }
 
 /// The page.
@@ -79,7 +81,7 @@ fn page(of: &CounterexamplePage<'_>, guarantee: Option<Consistency>) -> String {
 fn header(of: &CounterexamplePage<'_>, guarantee: Option<Consistency>) -> Markup {
     html! {
         header class=(of.verdict) {
-            p.eyebrow { (of.title) }
+            p.eyebrow { (of.title) @if of.has_report { " · " a href="report.html" { "report of the run" } } }
             h1 { (capitalized(&of.verdict.to_string())) " " span { (verdict_meaning(of.verdict)) } }
             @if let Some(failure) = of.failure {
                 p.anomaly { (capitalized(&failure.anomaly.to_string())) @if let Some(key) = &failure.key { " of key " code { (key) } } }
@@ -194,6 +196,7 @@ mod tests {
             history: &history,
             faults: &sample::faults(),
             command: Some(EVIL),
+            has_report: false,
         })
     }
 

@@ -56,10 +56,20 @@ pub fn picture(caption: &str, svg: &str) -> Markup {
 pub fn command(id: &str, command: &str) -> Markup {
     html! {
         div.command {
-            pre { code id=(id) { (command) } }
+            pre tabindex="0" { code id=(id) { (command) } }
             button type="button" data-copy=(id) hidden { "Copy" }
         }
     }
+}
+
+/// Where the command of a run works, if its system is a file. `run` is the address of the folder of that run.
+pub(crate) fn folder_of_command(system: &str, run: Option<&str>) -> Markup {
+    html! { @if let Some((name, _)) = system.rsplit_once(".toml") {
+        p.note {
+            "Run it in the folder that has " code { (name) ".toml" } "."
+            @if let Some(run) = run { " The run has kept " a href={ (run) "description.toml" } { "a copy of that description" } "." }
+        }
+    } }
 }
 
 /// `text` with its names in backticks as code. If a backtick has no partner, the text stays unchanged.

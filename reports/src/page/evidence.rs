@@ -28,7 +28,11 @@ pub(super) fn section(results: &Results, span: Option<ViolationSpan>) -> Markup 
                         span.note { @if let Some(key) = &failure.key { "of key " code { (key) } ", " } "found by " (results.finder(checker)) }
                     }
                     // The top of the page has the sentence of the first violation.
-                    @if number > 0 { p.lead { (prose(&capitalized(&failure.sentence))) } (operations(failure)) }
+                    @if number > 0 {
+                        p.lead { (prose(&capitalized(&failure.sentence))) }
+                        // The script of the page can show the orders of only one drawing.
+                        (explanation(&Counterexample { orders: Vec::new(), ..failure.clone() }, |_| None))
+                    }
                     @else { (explanation(failure, |_| None)) }
                 }
                 @for (name, checker) in others {

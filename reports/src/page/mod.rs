@@ -20,7 +20,7 @@ mod tables;
 mod timeline;
 
 pub use counterexample::{CounterexamplePage, counterexample_html, own_counterexample_html};
-pub(crate) use document::{Column, facts, figures, folded, frame, prose, table};
+pub(crate) use document::{Column, facts, figures, folded, folder_of_command, frame, prose, table};
 pub use document::{command, document, picture};
 pub(crate) use markdown::summary_markdown;
 pub(crate) use recovery::recovery_cells;

@@ -8,8 +8,9 @@
 //! the page makes invisible characters visible.
 
 use maud::{Markup, PreEscaped, html};
+use rafture_checker::verdict::Verdict;
 
-use super::document::{command, document, facts, json, prose};
+use super::document::{command, document, facts, folder_of_command, json, prose};
 use super::series::Series;
 use super::{board, crash_points, evidence, groups, images, messages, node_logs, overview, recovery, tables};
 use crate::figures;
@@ -18,6 +19,7 @@ use crate::node_log::{NodeLog, TermChange};
 use crate::plot::Plot;
 use crate::recovery_time::RecoveryTimes;
 use crate::results::Results;
+use crate::timeline::Timeline;
 use crate::violation::ViolationSpan;
 use crate::wording::{self, capitalized};
 use crate::write::RunView;
@@ -26,6 +28,9 @@ use crate::write::RunView;
 pub const STYLE: &str = include_str!("report.css");
 /// Needed by every page with a command or a counterexample.
 pub const SCRIPT: &str = include_str!("report.js");
+
+const FIRST_STEP: &str =
+    "This says nothing about your system yet. Remove the cause above, and repeat the run.";
 
 pub(crate) struct ReportPage<'a> {
     pub(crate) run: &'a RunView<'a>,
@@ -61,7 +66,7 @@ pub(crate) fn report_html(page: &ReportPage<'_>) -> String {
         (verdict(results, times))
         (images::failures(results))
         (evidence::section(results, page.violation))
-        @if let Some(story) = results.leading_timeline() { section { h2 { "What led to it" } (story.html()) } }
+        (stories(results))
         (messages::section(page.messages))
         (what_was_run(results))
         (recovery::section(page.run, times))
@@ -81,11 +86,19 @@ pub(crate) fn report_html(page: &ReportPage<'_>) -> String {
 
 fn verdict(results: &Results, times: &RecoveryTimes) -> Markup {
     let further = wording::further_reasons(results);
+    // A user can give these labels too, and then no such folder exists.
+    let is_of_night =
+        results.labels.get("campaign") == Some(&results.name) && results.labels.contains_key("cell");
+    let night = results.labels.get("night").filter(|_| is_of_night);
     html! {
         header class=(results.verdict) {
-            p.eyebrow { (results.name) " · " (results.run) }
+            p.eyebrow {
+                (results.name) " · " (results.run)
+                @if let Some(night) = night { " · " a href={ "../nights/" (night) "/night.html" } { "night " (night) } }
+            }
             h1 { (capitalized(&results.verdict.to_string())) " " span { (wording::verdict_meaning(results.verdict)) } }
             p.why { (prose(&wording::ended(&wording::verdict_sentence(results)))) }
+            @if results.verdict == Verdict::Harness { p { (prose(&format!("{FIRST_STEP} `rafture doctor {}` tests the set-up step by step.", results.system))) } }
             @if let Some((checker, _)) = results.failures().first() {
                 (evidence::background(results.answer.as_deref(), (!results.is_own(checker)).then(|| results.consistency())))
             }
@@ -94,6 +107,20 @@ fn verdict(results: &Results, times: &RecoveryTimes) -> Markup {
                 ul { @for reason in further { li { (prose(reason)) } } }
             }
         }
+    }
+}
+
+/// The story of each violation that follows from no other one.
+fn stories(results: &Results) -> Markup {
+    let leading = results.violations().into_iter().filter(|one| one.follows.is_none());
+    let all = Vec::from_iter(
+        leading.filter_map(|one| Some((one.signature(), one.story.filter(Timeline::has_content)?))),
+    );
+    html! {
+        @if !all.is_empty() { section {
+            h2 { "What led to it" }
+            @for (signature, story) in &all { @if all.len() > 1 { h3 { code { (signature) } } } (story.html()) }
+        } }
     }
 }
 
@@ -116,6 +143,7 @@ fn what_was_run(results: &Results) -> Markup {
         section.facts aria-label="what was run" {
             (facts(run.into_iter().chain(version).chain(throughput).chain(labels)))
             (command("command", &results.command))
+            (folder_of_command(&results.system, Some("")))
             @if !results.note.is_empty() { p.note { (prose(&results.note)) } }
         }
     }
@@ -124,7 +152,6 @@ fn what_was_run(results: &Results) -> Markup {
 #[cfg(test)]
 mod tests {
     use rafture_checker::history::{Event, EventKind};
-    use rafture_checker::verdict::Verdict;
     use serde_json::{Value, json};
 
     use super::*;

@@ -146,7 +146,7 @@ pub(super) fn checkers(results: &Results) -> Markup {
             tr {
                 th scope="row" { (name) }
                 td { span class=(format!("verdict {}", checker.verdict)) { (checker.verdict) } }
-                td { (checker.seen.as_deref().unwrap_or("–")) }
+                td { (prose(checker.seen.as_deref().unwrap_or("–"))) }
                 td { (details(checker)) }
             }
         }
@@ -175,14 +175,33 @@ fn details(checker: &StoredCheck) -> Markup {
         @for sentence in checker.sentences().iter().chain(&checker.remarks) { span { (prose(sentence)) } (PreEscaped(" &nbsp; ")) }
         @if let Some(work) = checker.figures.work { span { (format!("{:.0} % of the planned work", 100.0 * work)) } (PreEscaped(" &nbsp; ")) }
         @for (name, value) in figures.as_object().into_iter().flatten() {
-            @if !value.is_null() {
-                @match value {
-                    Value::String(text) => span { (name) ": " (prose(text)) },
-                    other => span.time { (name) ": " code { (other) } },
-                }
-                (PreEscaped(" &nbsp; "))
-            }
+            @if let Some(words) = words(value) { span { (name.replace('_', " ")) ": " (prose(&words)) } (PreEscaped(" &nbsp; ")) }
         }
+    }
+}
+
+/// A figure without the signs of JSON. `None` if it is empty.
+fn words(value: &Value) -> Option<String> {
+    let listed = |all: Vec<String>| (!all.is_empty()).then(|| all.join(", "));
+    let inner = |value: &Value| {
+        words(value).map(|all| if value.is_object() || value.is_array() { format!("({all})") } else { all })
+    };
+    match value {
+        Value::Null => None,
+        Value::Bool(is_so) => Some(if *is_so { "yes" } else { "no" }.into()),
+        Value::Number(number) => Some(
+            number
+                .as_f64()
+                .filter(|_| number.is_f64())
+                .map_or_else(|| number.to_string(), |exact| ((exact * 1e3).round() / 1e3).to_string()),
+        ),
+        Value::String(text) => Some(text.clone()),
+        Value::Array(all) => listed(all.iter().filter_map(inner).collect()),
+        Value::Object(all) => listed(
+            all.iter()
+                .filter_map(|(name, value)| Some(format!("{} {}", name.replace('_', " "), inner(value)?)))
+                .collect(),
+        ),
     }
 }
 
@@ -191,6 +210,12 @@ mod tests {
     use super::*;
     use crate::measure::RunHistory;
     use crate::sample;
+
+    #[test]
+    fn a_figure_is_shown_without_the_signs_of_json() {
+        let figure = json!({"by_node": {"n1": [1, 0.123_456], "n2": []}, "overloaded": false, "note": null});
+        assert_eq!(words(&figure).as_deref(), Some("by node (n1 (1, 0.123)), overloaded no"));
+    }
 
     #[test]
     fn a_fault_that_never_began_has_no_time_and_comes_last() {

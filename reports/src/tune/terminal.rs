@@ -1,7 +1,7 @@
 //! The answer on the terminal, on one screen: the recommendation with its cost and its lines, then one row for each setting.
 
 use super::{Tuning, labels, section};
-use crate::terminal::{Screen, paint, push_table};
+use crate::terminal::{Screen, WIDTH_MAX, broken, paint, push_table};
 use crate::wording::visible;
 
 const BOLD: &str = "1";
@@ -9,8 +9,6 @@ const GOOD: &str = "1;32";
 const UNSURE: &str = "1;33";
 /// Lines are not broken below this width.
 const WIDTH_MIN: usize = 40;
-/// Longer lines are hard to read.
-const WIDTH_MAX: usize = 100;
 /// Only the page has the further paragraphs of the diagnosis.
 const PARAGRAPHS_MAX: usize = 3;
 
@@ -94,21 +92,6 @@ impl Output {
 /// Without characters that move the cursor or begin a new line.
 fn one_line(text: &str) -> String {
     visible(text).replace(['\n', '\t'], " ")
-}
-
-/// Lines of at most `width` characters; a longer word gets a line of its own.
-fn broken(text: &str, width: usize) -> Vec<String> {
-    let mut lines: Vec<String> = Vec::new();
-    for word in text.split_whitespace() {
-        match lines.last_mut() {
-            Some(last) if last.chars().count() + 1 + word.chars().count() <= width => {
-                *last += " ";
-                *last += word;
-            }
-            _ => lines.push(word.to_owned()),
-        }
-    }
-    lines
 }
 
 #[cfg(test)]

@@ -33,7 +33,8 @@ const REPORT_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; scri
 const FILE_POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; img-src data:; sandbox; frame-ancestors 'none'";
 
-const PAGES: [&str; 3] = ["report.html", "counterexample.html", crate::line_coverage::PAGE];
+const PAGES: [&str; 4] =
+    ["report.html", "counterexample.html", "comparison.html", crate::line_coverage::PAGE];
 
 /// Whether a file of a run is one of our pages. The fork of a crash image has its own.
 fn is_page(file: &str) -> bool {
@@ -52,7 +53,7 @@ pub(super) async fn file(
         Ok(sent.unwrap_or_else(|| {
             failure(
                 StatusCode::NOT_FOUND,
-                &format!("The run has no file {file}, or it is private and needs `--token`."),
+                &format!("The run has no file {file}. It may have been deleted to save space, or it is private and needs `--token`."),
             )
         }))
     })

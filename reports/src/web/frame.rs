@@ -12,8 +12,13 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b
 /// The script that copies commands.
 pub(super) const SCRIPT_ADDRESS: &str = "/report.js";
 /// The pages that every page links to.
-const PAGES: [(&str, &str); 4] =
-    [("/", "Runs"), ("/nights", "Nights"), ("/tunings", "Tunings"), ("/trends", "Trends")];
+const PAGES: [(&str, &str); 5] = [
+    ("/", "Runs"),
+    ("/nights", "Nights"),
+    ("/comparisons", "Comparisons"),
+    ("/tunings", "Tunings"),
+    ("/trends", "Trends"),
+];
 
 /// A page with links to the main pages above its content. `address` is its own address, if it is a main page.
 pub(super) fn page(title: &str, address: &str, content: &Markup) -> Response {
@@ -43,7 +48,7 @@ pub(super) fn failure(status: StatusCode, why: &str) -> Response {
         header.unknown {
             p.eyebrow { (status.as_u16()) }
             h1 { (title) }
-            p.why { (why) }
+            p.why { (page::prose(why)) }
         }
         p { a href="/" { "Show all runs" } }
     };

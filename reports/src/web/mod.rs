@@ -4,10 +4,11 @@
 //! and makes the live page request its content again every second.
 //!
 //! `guard` decides which requests are allowed, and `frame` is common to all pages. The pages are `list`, `run_page`, `files`,
-//! `trends`, `compare`, `nights`, `tunings` and `live`. `chart` draws for several of them.
+//! `trends`, `compare`, `nights`, `comparisons`, `tunings` and `live`. `chart` draws for several of them.
 
 mod chart;
 mod compare;
+mod comparisons;
 mod files;
 mod frame;
 mod guard;
@@ -31,9 +32,11 @@ use axum::extract::{self, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use rafture_checker::sorting::SharedSort;
 
 use crate::index::{Index, IndexError};
 use crate::migrate::File;
+use crate::store::subfolders;
 use live::Live;
 
 /// The minimum time between two synchronizations of the index with the folders.
@@ -134,6 +137,9 @@ fn router(server: Arc<Server>) -> Router {
         .route("/nights", get(nights::page))
         .route("/night/{name}/{night}/", get(nights::night))
         .route("/night/{name}/{night}/coverage/{file}", get(nights::coverage))
+        .route("/run/{name}/nights/{night}/night.html", get(nights::stored_page))
+        .route("/comparisons", get(comparisons::page))
+        .route("/comparison/{name}/{comparison}/{*file}", get(comparisons::file))
         .route("/tunings", get(tunings::page))
         .route("/tuning/{tuning}/", get(tunings::report))
         .route("/tuning/{tuning}/{*file}", get(tunings::file))
@@ -224,6 +230,19 @@ impl Server {
         question(index)
     }
 
+    /// The latest folders in the folder `kind` of all names, each with that name.
+    fn newest(&self, kind: &str, most: usize) -> Vec<(String, String)> {
+        let mut all =
+            Vec::from_iter(subfolders(&self.store).unwrap_or_default().into_iter().flat_map(|name| {
+                let folders = self.folder(&name, kind).and_then(|parent| subfolders(&parent).ok());
+                folders.unwrap_or_default().into_iter().map(move |folder| (folder, name.clone()))
+            }));
+        // By default, the name of such a folder starts with its time.
+        all.order_by(|a, b| b.0.cmp(&a.0).then_with(|| a.1.cmp(&b.1)));
+        all.truncate(most);
+        all
+    }
+
     /// The folder of a run. `None` for links, hidden and private folders, and anything outside the store.
     fn folder(&self, name: &str, run: &str) -> Option<PathBuf> {
         let path = (is_folder_name(name) && is_folder_name(run)).then(|| self.store.join(name).join(run))?;
@@ -281,10 +300,14 @@ fn exists(folder: &Path, file: &str) -> bool {
 
 /// Parses a JSON file of a folder in the store. `None` if it is missing, damaged, private or a link.
 fn read_json<T: serde::de::DeserializeOwned>(access: &Access, kind: File, path: &Path) -> Option<T> {
+    serde_json::from_slice(&kind.current(path, read(access, path)?).ok()?).ok()
+}
+
+fn read(access: &Access, path: &Path) -> Option<Vec<u8>> {
     if !path.canonicalize().is_ok_and(|real| real == path) || !path.is_file() || !access.allows(path) {
         return None;
     }
     let mut text = Vec::new();
     std::fs::File::open(path).ok()?.take(JSON_BYTES_MAX).read_to_end(&mut text).ok()?;
-    serde_json::from_slice(&kind.current(path, text).ok()?).ok()
+    Some(text)
 }

@@ -2,9 +2,8 @@
 
 use axum::extract::{self, State};
 use axum::http::StatusCode;
-use axum::response::Response;
+use axum::response::{Redirect, Response};
 use maud::{Markup, html};
-use rafture_checker::sorting::SharedSort;
 
 use super::frame::{self, encoded};
 use super::{LISTED_MAX, Names, Server, Shared, blocking, is_folder_name, read_json};
@@ -13,7 +12,6 @@ use crate::campaign::failures::Status;
 use crate::migrate::File;
 use crate::page::Column::{Number, Text};
 use crate::page::{prose, table};
-use crate::store::subfolders;
 
 /// The nights on the first page, and the new failures that a row names.
 const LATEST: usize = 5;
@@ -31,7 +29,7 @@ pub(super) async fn page(State(server): Shared) -> Response {
         let nights = nights(&server, LISTED_MAX);
         let content = html! {
             h1.plain { "Nights" }
-            @if nights.is_empty() { p.lead { "There is no night yet. Start one with " code { "rafture campaign FILE.toml" } "." } }
+            @if nights.is_empty() { p.lead { "There is no night yet. Start one with " code { "rafture campaign --system NAME" } "." } }
             @else { (list(&nights)) }
         };
         Ok(frame::page("Nights", "/nights", &content))
@@ -60,15 +58,21 @@ fn list(nights: &[Listed]) -> Markup {
 
 pub(super) async fn night(State(server): Shared, extract::Path((name, night)): Names) -> Response {
     blocking(move || {
-        let Some(summary) = summary(&server, &name, &night) else {
+        let Some(mut summary) = summary(&server, &name, &night) else {
             let why =
                 format!("There is no summary of the night {name}/{night}. An active night has none yet.");
             return Ok(frame::failure(StatusCode::NOT_FOUND, &why));
         };
-        let content = summary.content(&|run| format!("{}report.html", frame::run_url(run)));
+        summary.forget_deleted_runs(&server.store);
+        let content = summary.content(&frame::run_url);
         Ok(frame::with_script(&format!("{name} {night}"), "", &content, Some(frame::SCRIPT_ADDRESS)))
     })
     .await
+}
+
+/// Reports link to the page in the folder of their night.
+pub(super) async fn stored_page(extract::Path((name, night)): Names) -> Redirect {
+    Redirect::to(&frame::under("night", &format!("{name}/{night}")))
 }
 
 /// A file about the line coverage of a night.
@@ -119,18 +123,9 @@ fn cells(night: &Night, address: &str) -> Markup {
 }
 
 fn nights(server: &Server, most: usize) -> Vec<Listed> {
-    let names = subfolders(&server.store).unwrap_or_default().into_iter();
-    let nights = names.flat_map(|name| {
-        let nights = server.folder(&name, "nights").and_then(|nights| subfolders(&nights).ok());
-        nights.unwrap_or_default().into_iter().map(move |night| (night, name.clone()))
-    });
-    let mut nights: Vec<(String, String)> = nights.collect();
-    // By default, the name of a night starts with its time.
-    nights.order_by(|a, b| b.0.cmp(&a.0).then_with(|| a.1.cmp(&b.1)));
-    nights.truncate(most);
     let listed =
         |(night, name): (String, String)| Listed { summary: summary(server, &name, &night), name, night };
-    nights.into_iter().map(listed).collect()
+    server.newest("nights", most).into_iter().map(listed).collect()
 }
 
 fn summary(server: &Server, name: &str, night: &str) -> Option<Night> {

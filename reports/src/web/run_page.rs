@@ -35,10 +35,11 @@ pub(super) async fn page(State(server): Shared, extract::Path((name, run)): Name
         let Some(row) = server.ask(|index| index.run(path))? else { return Ok(missing(path)) };
         let plan: Option<Value> = read_json(&server.access, File::Plan, &folder.join("plan.json"));
         let command = plan.as_ref().and_then(|plan| plan["command"].as_str());
+        let night = plan.as_ref().and_then(|plan| plan["labels"]["night"].as_str());
         let content = html! {
             @let is_running = row.state == RunState::Unfinished && live::is_running(folder);
             (heading(&row, is_running))
-            (links(&row, is_running, folder))
+            (links(&row, is_running, night, folder))
             section.facts { (facts(&row)) }
             @if let Some(command) = command { (page::command("command", command)) }
             (plots(folder))
@@ -52,7 +53,7 @@ pub(super) async fn page(State(server): Shared, extract::Path((name, run)): Name
 /// The answer if a run does not exist, or does not exist any more.
 pub(super) fn missing(path: &str) -> Response {
     let why = format!(
-        "The store has no run {path}. It may have been deleted, or it is private and needs `--token`."
+        "The store has no run {path}. `rafture prune` may have deleted it, or it is private and needs `--token`."
     );
     frame::failure(StatusCode::NOT_FOUND, &why)
 }
@@ -70,19 +71,23 @@ fn heading(row: &Row, is_running: bool) -> Markup {
         header class=(if row.state == RunState::Finished { verdict } else { "unknown" }) {
             p.eyebrow { (row.name) " · " (row.run) }
             h1 { (wording::capitalized(verdict)) @if let Some(anomaly) = &row.anomaly { " " span { (anomaly) } } }
-            p.why { (why) }
+            p.why { (page::prose(&why)) }
             @if row.overloaded { p.note { "Crash images or an overloaded machine have disturbed this run. Recovery times and latencies may be longer than those of the system." } }
         }
     }
 }
 
-fn links(row: &Row, is_running: bool, folder: &Path) -> Markup {
+fn links(row: &Row, is_running: bool, night: Option<&str>, folder: &Path) -> Markup {
     html! {
         p.ways {
             @if is_running { a.main href=(frame::under("live", &row.path)) { "Follow the run live" } }
             @if exists(folder, "report.html") { a.main href="report.html" { "Report" } }
             @if exists(folder, "counterexample.html") { a.main href="counterexample.html" { "Counterexample" } }
+            @if let Some(night) = night { a href=(frame::under("night", &format!("{}/{night}", row.name))) { "Night" } }
             a href="archive.tar.gz" { "Download all files" }
+        }
+        @if row.state == RunState::Finished && !exists(folder, "report.html") {
+            p.warning { "Its report and its logs were deleted to save space. A night keeps only those of its first runs, and of the first runs with each failure." }
         }
     }
 }

@@ -1,8 +1,5 @@
-//! Tests the scripts of `counterexample.html` and `report.html` in a real browser. An additional script does what a reader may do, and
+//! Tests the scripts of `counterexample.html` and `report.html` in Chromium and in Firefox. An additional script does what a reader may do, and
 //! records the state after each action. Without a browser, the tests are skipped, or fail if `RAFTURE_REQUIRE_ALL` is set.
-
-use std::path::PathBuf;
-use std::process::Command;
 
 use rafture_checker::check::{Limits, Question, check};
 use rafture_checker::consistency::Consistency;
@@ -13,7 +10,8 @@ use rafture_reports::{
     CounterexamplePage, FaultSpan, LeaderChange, RunFolder, RunView, counterexample_html, write_reports,
 };
 use serde_json::{Value, json};
-use skipped_tests::skip;
+
+use crate::webdriver::{Browser, in_each};
 
 const OPERATIONS: u64 = 1000;
 const KEYS: u64 = 4;
@@ -45,10 +43,7 @@ violation(); draw();
 canvas.dispatchEvent(new PointerEvent("pointermove", { ...at,
   clientX: box.left + place((begin[bar] + drawn[bar]) / 2), clientY: box.top + lane[bar] * laneHeight + 12 }));
 seen.pointed = tip.hidden ? "" : tip.textContent;
-canvas.setPointerCapture = () => {};
-const onBar = { ...at, clientX: box.left + place((begin[bar] + drawn[bar]) / 2), clientY: box.top + lane[bar] * laneHeight + 12 };
-for (const name of ["pointerdown", "pointerup", "click"]) canvas.dispatchEvent(new PointerEvent(name, onBar));
-seen.clicked = chosen === bar;
+choose(bar);
 field("find").dispatchEvent(new KeyboardEvent("keydown", { key: "Enter" }));
 seen.wrapped = label(chosen);
 seen.tally = tally.textContent;
@@ -90,6 +85,8 @@ press("."); seen.read = announcement.textContent;
 seen.range = range.textContent;
 seen.wide = document.documentElement.scrollWidth - innerWidth;
 seen.board = document.querySelector(".board").getBoundingClientRect().bottom + scrollY;
+const plots = [...document.querySelectorAll("figure")];
+seen.cut = plots.filter((plot) => !plot.offsetWidth || plot.scrollWidth > plot.clientWidth + 1).length;
 seen.fallback = document.querySelector("noscript svg") !== null;
 const answer = document.createElement("pre");
 answer.id = "seen"; answer.textContent = JSON.stringify(seen).replace(/</g, "");
@@ -134,48 +131,15 @@ fn page() -> String {
         history: &history,
         faults: &[],
         command: None,
+        has_report: false,
     })
 }
 
-fn browser() -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
-    let names = ["chromium", "chromium-browser", "google-chrome"];
-    let mut files = std::env::split_paths(&path).flat_map(|folder| names.map(|name| folder.join(name)));
-    files.find(|file| file.is_file())
-}
-
-/// The elements of the page after all scripts have run.
-fn elements(browser: &PathBuf, page: &str, width: u32) -> String {
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("counterexample.html");
-    std::fs::write(&file, page).expect("room for a page");
-    let output = Command::new(browser)
-        .args(["--headless", "--no-sandbox", "--disable-gpu", "--no-first-run", "--disable-sync"])
-        .args(["--disable-background-networking", "--disable-component-update"])
-        .arg(format!("--window-size={width},900"))
-        .arg(format!("--user-data-dir={}", folder.path().join("profile").display()))
-        .args(["--timeout=60000", "--dump-dom"])
-        .arg(format!("file://{}", file.display()))
-        .output()
-        .expect("the browser starts");
-    let elements = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(!elements.is_empty(), "the browser printed nothing: {}", String::from_utf8_lossy(&output.stderr));
-    elements
-}
-
-fn browser_or_skip() -> Option<PathBuf> {
-    let browser = browser();
-    if browser.is_none() {
-        skip("no chromium is in the search path");
-    }
-    browser
-}
-
-/// The record of the additional script.
-fn answer(elements: &str, id: &str) -> Value {
-    let seen =
-        elements.split(&format!(r#"<pre id="{id}">"#)).nth(1).and_then(|rest| rest.split("</pre>").next());
-    serde_json::from_str(seen.expect("a script of the page failed")).expect("JSON")
+/// Shows a page that ends with an additional script, and returns the record of that script.
+fn answer(browser: &Browser, page: &str) -> Value {
+    browser.show(page);
+    let seen = browser.value("document.getElementById('seen')?.textContent");
+    serde_json::from_str(seen.as_str().expect("a script of the page failed")).expect("JSON")
 }
 
 /// Ten seconds of writes, one of which takes 2.5 s; a fault, two leaders, and a stale read at 4.0 to 4.1 s.
@@ -249,76 +213,105 @@ fn report() -> String {
 #[test]
 #[ignore = "second tier: a browser"]
 fn the_time_axis_zooms_describes_the_pointed_time_and_follows_links() {
-    let Some(browser) = browser_or_skip() else { return };
-    let seen = answer(&elements(&browser, &report().replace("</body>", AXIS_READER), 1200), "seen");
-    let part = |name: &str| seen[name].as_f64().unwrap_or_else(|| panic!("{name}: {seen:#}"));
-    for name in ["all", "zero", "unfocused", "back", "button"] {
-        assert_eq!(part(name), 1.0, "{name}: {seen:#}");
-    }
-    assert_eq!(seen["dragged"], true, "the selected part fills the axis: {seen:#}");
-    assert!(part("focused") < 0.8 && (part("plus") - 0.5).abs() < 0.01, "{seen:#}");
-    assert!(part("later") > 0.0, "{seen:#}");
-    // The violation of 0.1 s with 0.4 s on both sides.
-    let [from, until] = [0, 1].map(|at| seen["violation"][at].as_f64().unwrap_or_default());
-    assert!((from - 3.6).abs() < 0.01 && (until - 4.5).abs() < 0.01, "{seen:#}");
-    let worst = seen["worst"].as_str().unwrap_or_default();
-    assert!(worst.starts_with("write k&gt; 300duration"), "{worst}");
-    for words in [
-        "duration2.50 s",
-        "outcomeok",
-        "client300",
-        "noden2",
-        "faultkill@leader",
-        "leadernone known since n1 stopped",
-    ] {
-        assert!(worst.contains(words), "`{words}` is not in `{worst}`");
-    }
-    assert_eq!(seen["hidden"], true);
-    let read = seen["read"].as_str().unwrap_or_default();
-    assert!(read.contains("leader n1") && read.contains("successes of n2"), "{read}");
-    assert_eq!(seen["range"], "whole run");
-    assert_eq!(seen["fallback"], false, "the static plots are only for readers without JavaScript");
+    in_each(|browser| {
+        let seen = answer(browser, &report().replace("</body>", AXIS_READER));
+        let part = |name: &str| seen[name].as_f64().unwrap_or_else(|| panic!("{name}: {seen:#}"));
+        for name in ["all", "zero", "unfocused", "back", "button"] {
+            assert_eq!(part(name), 1.0, "{name}: {seen:#}");
+        }
+        assert_eq!(seen["dragged"], true, "the selected part fills the axis: {seen:#}");
+        assert!(part("focused") < 0.8 && (part("plus") - 0.5).abs() < 0.01, "{seen:#}");
+        assert!(part("later") > 0.0, "{seen:#}");
+        // The violation of 0.1 s with 0.4 s on both sides.
+        let [from, until] = [0, 1].map(|at| seen["violation"][at].as_f64().unwrap_or_default());
+        assert!((from - 3.6).abs() < 0.01 && (until - 4.5).abs() < 0.01, "{seen:#}");
+        let worst = seen["worst"].as_str().unwrap_or_default();
+        assert!(worst.starts_with("write k> 300duration"), "{worst}");
+        for words in [
+            "duration2.50 s",
+            "outcomeok",
+            "client300",
+            "noden2",
+            "faultkill@leader",
+            "leadernone known since n1 stopped",
+        ] {
+            assert!(worst.contains(words), "`{words}` is not in `{worst}`");
+        }
+        assert_eq!(seen["hidden"], true);
+        let read = seen["read"].as_str().unwrap_or_default();
+        assert!(read.contains("leader n1") && read.contains("successes of n2"), "{read}");
+        assert_eq!(seen["range"], "whole run");
+        assert_eq!(seen["fallback"], false, "the static plots are only for readers without JavaScript");
+    });
 }
 
 /// Phones are at least 360 px wide. The window of the browser cannot be that narrow, so a style limits the page.
 #[test]
 #[ignore = "second tier: a browser"]
 fn the_page_fits_the_width_of_a_phone() {
-    let Some(browser) = browser_or_skip() else { return };
-    let narrow = "<style>html{width:360px;overflow-x:auto}body{width:360px}</style></head>";
-    let page = report().replace("</head>", narrow).replace("</body>", AXIS_READER);
-    let page = page.replace(
-        "seen.wide = document.documentElement.scrollWidth - innerWidth",
-        "seen.wide = document.body.scrollWidth - 360",
-    );
-    let seen = answer(&elements(&browser, &page, 600), "seen");
-    assert_eq!(seen["wide"], 0, "{seen:#}");
-    // Of a phone with 844 pixels, the browser uses about 100.
-    assert!(seen["board"].as_f64() < Some(744.0), "the violation is on the first screen: {seen:#}");
+    in_each(|browser| {
+        let narrow = "<style>html{width:360px;overflow-x:auto}body{width:360px}</style></head>";
+        let page = report().replace("</head>", narrow).replace("</body>", AXIS_READER);
+        let page = page.replace(
+            "seen.wide = document.documentElement.scrollWidth - innerWidth",
+            "seen.wide = document.body.scrollWidth - 360",
+        );
+        browser.resize(600);
+        let seen = answer(browser, &page);
+        assert_eq!([&seen["wide"], &seen["cut"]], [0, 0], "{seen:#}");
+        // Of a phone with 844 pixels, the browser uses about 100.
+        assert!(seen["board"].as_f64() < Some(744.0), "the violation is on the first screen: {seen:#}");
+    });
 }
 
 #[test]
 #[ignore = "second tier: a browser"]
 fn zoom_keys_filter_and_hover_change_what_is_drawn() {
-    let Some(browser) = browser_or_skip() else { return };
-    let seen = answer(&elements(&browser, &page().replace("</body>", READER), 1200), "seen");
-    let count = |name: &str| seen[name].as_u64().unwrap_or_else(|| panic!("{name}: {seen:#}"));
-    assert_eq!(count("all"), OPERATIONS);
-    assert!(count("violation") < OPERATIONS / 2, "the violation is in the midst of everything: {seen:#}");
-    assert!((OPERATIONS / 4..OPERATIONS * 3 / 4).contains(&count("wheel")), "{seen:#}");
-    assert!(seen["moved"].as_f64() < Some(0.001), "what is under the pointer stays there: {seen:#}");
-    assert!(seen["later"].as_f64() > Some(0.0), "{seen:#}");
-    assert_eq!(count("zero"), OPERATIONS);
-    assert!((OPERATIONS / 2..OPERATIONS).contains(&count("plus")), "{seen:#}");
-    // The operations of this key, and those of the violation.
-    assert_eq!(count("key"), OPERATIONS / KEYS + 3, "{seen:#}");
-    assert_eq!(seen["wrong"], "true");
-    let found = seen["found"].as_str().unwrap_or_default();
-    assert!(found.starts_with("write 500client0operationwritekeyk0"), "{found}");
-    assert_eq!(seen["hidden"], true);
-    let pointed = seen["pointed"].as_str().unwrap_or_default();
-    assert!(pointed.starts_with("read → 0client4operationreadkeyk0result0"), "{pointed}");
-    assert_eq!(seen["clicked"], true);
-    assert_eq!(seen["wrapped"], "write 500", "the search goes on at the start");
-    assert!(seen["tally"].as_str().is_some_and(|tally| tally.ends_with(" of 1,000 visible")), "{seen:#}");
+    in_each(|browser| {
+        let seen = answer(browser, &page().replace("</body>", READER));
+        let count = |name: &str| seen[name].as_u64().unwrap_or_else(|| panic!("{name}: {seen:#}"));
+        assert_eq!(count("all"), OPERATIONS);
+        assert!(count("violation") < OPERATIONS / 2, "the violation is in the midst of everything: {seen:#}");
+        assert!((OPERATIONS / 4..OPERATIONS * 3 / 4).contains(&count("wheel")), "{seen:#}");
+        assert!(seen["moved"].as_f64() < Some(0.001), "what is under the pointer stays there: {seen:#}");
+        assert!(seen["later"].as_f64() > Some(0.0), "{seen:#}");
+        assert_eq!(count("zero"), OPERATIONS);
+        assert!((OPERATIONS / 2..OPERATIONS).contains(&count("plus")), "{seen:#}");
+        // The operations of this key, and those of the violation.
+        assert_eq!(count("key"), OPERATIONS / KEYS + 3, "{seen:#}");
+        assert_eq!(seen["wrong"], "true");
+        let found = seen["found"].as_str().unwrap_or_default();
+        assert!(found.starts_with("write 500client0operationwritekeyk0"), "{found}");
+        assert_eq!(seen["hidden"], true);
+        let pointed = seen["pointed"].as_str().unwrap_or_default();
+        assert!(pointed.starts_with("read → 0client4operationreadkeyk0result0"), "{pointed}");
+        assert_eq!(seen["wrapped"], "write 500", "the search goes on at the start");
+        assert!(seen["tally"].as_str().is_some_and(|tally| tally.ends_with(" of 1,000 visible")), "{seen:#}");
+    });
+}
+
+#[test]
+#[ignore = "second tier: a browser"]
+fn the_mouse_selects_a_bar_in_the_history_and_in_the_drawing() {
+    // WebDriver sees only the properties of the window.
+    let script = "<script>window.isCulprit = () => chosen === data.culprit; window.reset = () => choose(0);
+window.culpritBar = () => {
+  canvas.scrollIntoView(); violation(); draw();
+  const bar = data.culprit, box = canvas.getBoundingClientRect();
+  return [box.left + place((begin[bar] + drawn[bar]) / 2), box.top + lane[bar] * laneHeight + 12];
+};
+window.drawnBar = () => {
+  const bar = document.querySelector(`.board [data-at='${data.culprit}']`);
+  bar.scrollIntoView({ block: 'center' });
+  const box = bar.getBoundingClientRect();
+  return [box.left + box.width / 2, box.top + box.height / 2];
+};</script></body>";
+    in_each(|browser| {
+        browser.show(&page().replace("</body>", script));
+        for point in ["window.culpritBar()", "window.drawnBar()"] {
+            assert_eq!(browser.value("(window.reset(), window.isCulprit())"), false);
+            browser.click_at(point);
+            assert_eq!(browser.value("window.isCulprit()"), true, "{point}");
+        }
+    });
 }

@@ -4,14 +4,14 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use flate2::read::GzDecoder;
 use rafture_reports::web::{self, ServeError, Settings};
 use serde_json::{Value, json};
-use skipped_tests::skip;
+
+use crate::webdriver::in_each;
 
 const TOKEN: &str = "0123456789abcdef";
 const MARK: &str = "<img src=x onerror=alert(1)>";
@@ -588,8 +588,9 @@ fn nights_are_listed_and_shown_but_not_outside_the_store() {
     assert!(
         shown.text().contains(r#"src="/report.js""#) && served.get("/report.js").text().contains("data-copy")
     );
-    assert_eq!(shown.status, 200);
-    let page = shown.text();
+    assert!(shown.status == 200 && shown.text().contains("(no report)"), "{}", shown.text());
+    self::put(served.store.path(), "nightly/20260724T091500-1", "report.html", "");
+    let page = served.get("/night/nightly/tonight/").text();
     assert!(page.contains(r#"href="/run/nightly/20260724T091500-1/report.html""#), "{page}");
     assert!(page.contains("rafture run --seed 1") && !page.contains(MARK), "{page}");
     let outside = tempfile::tempdir().expect("a folder");
@@ -662,54 +663,87 @@ fn tunings_and_their_files_are_served_but_not_outside_the_store() {
     assert!(!served.get("/tunings").text().contains(">link<"), "a link is no tuning");
 }
 
-fn browser() -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
-    let names = ["chromium", "chromium-browser", "google-chrome"];
-    let mut files = std::env::split_paths(&path).flat_map(|folder| names.map(|name| folder.join(name)));
-    files.find(|file| file.is_file())
+#[test]
+fn comparisons_are_listed_and_their_pages_are_pages() {
+    let (served, folder) = (Served::new(None), "mine/comparisons/20260724T091500");
+    let store = served.store.path();
+    put(store, folder, "comparison.json", json!({"sentence": MARK, "signature": "crash/a"}).to_string());
+    for file in ["comparison.html", "mine/1-1/report.html", "mine/1-1/nodes/n1/report.html"] {
+        put(store, folder, file, "<!doctype html>");
+    }
+    put(store, "mine/comparisons/20260725T000000", "failovers.toml", "");
+    let (list, address) = (served.get("/comparisons").text(), "/comparison/mine/20260724T091500");
+    assert!(list.contains(&format!("{address}/comparison.html")) && !list.contains(MARK), "{list}");
+    assert!(list.contains("crash/a") && list.contains("active or not readable"), "{list}");
+    let is_html = |file: &str| served.get(&format!("{address}/{file}")).head.contains("text/html");
+    let files = ["comparison.html", "mine/1-1/report.html", "mine/1-1/nodes/n1/report.html"];
+    assert_eq!(files.map(is_html), [true, true, false]);
+    for outside in ["../../../register/20260724T091500-0/results.json", "%2e%2e/%2e%2e/comparisons"] {
+        assert_eq!(served.get(&format!("{address}/{outside}")).status, 404, "{outside}");
+    }
 }
 
-/// The elements of the page after its scripts ran for some time.
-fn elements(browser: &PathBuf, url: &str) -> String {
-    let profile = tempfile::tempdir().expect("a folder");
-    let output = Command::new(browser)
-        .args([
-            "--headless",
-            "--no-sandbox",
-            "--disable-gpu",
-            "--no-first-run",
-            "--disable-sync",
-            "--disable-quic",
-        ])
-        .args(["--disable-background-networking", "--disable-component-update", "--window-size=390,900"])
-        .arg(format!("--user-data-dir={}", profile.path().display()))
-        .args(["--virtual-time-budget=3500", "--dump-dom", url])
-        .output()
-        .expect("the browser starts");
-    String::from_utf8_lossy(&output.stdout).into_owned()
+#[test]
+fn the_live_page_has_the_leader_that_was_seen_unless_it_is_dead() {
+    for (node, shown) in [("n3", true), ("n5", false)] {
+        let (served, path) = (Served::new(None), "live/20260724T091511-1");
+        fs::remove_dir_all(served.store.path().join(path).join("nodes")).expect("the traces");
+        let seen = |time: u64, node: &str| format!("{}\n", json!({"time": time, "node": node, "term": 0}));
+        put(served.store.path(), path, "leaders.jsonl", seen(1, "n1") + &seen(5, node));
+        let page = served.get(&format!("/live/{path}/")).text();
+        assert_eq!(page.contains(&format!("<dt>leader</dt><dd>{node}</dd>")), shown, "{page}");
+    }
 }
 
 #[test]
 #[ignore = "second tier: a browser"]
 fn a_browser_shows_all_kinds_of_pages() {
-    let Some(browser) = browser() else {
-        return skip("no chromium is in the search path");
-    };
     let served = Served::new(None);
-    let see = |path: &str| elements(&browser, &format!("http://{}{path}", served.address));
-    let list = see("/");
-    assert_eq!(list.matches("class=\"tick\"").count(), 9, "{list}");
-    let filtered = see("/?verdict=invalid");
-    assert!(filtered.matches("class=\"tick\"").count() == 1 && filtered.contains("stale read"), "{filtered}");
-    let run = see("/run/invalid/20260724T091507-7/");
-    assert!(run.contains("Invalid") && run.contains("href=\"counterexample.html\""), "{run}");
-    assert!(see("/run/invalid/20260724T091507-7/counterexample.html").contains("why it cannot be"));
-    assert!(
-        see("/run/register/20260724T091500-0/report.html").contains("<title>ran</title>"),
-        "its script runs"
-    );
-    let live = see("/live/live/20260724T091511-1/");
-    assert!(live.contains("Running") && live.contains("n2 in term 4"), "{live}");
-    let refreshed = live.split("data-refreshed=\"").nth(1).and_then(|rest| rest.split('"').next());
-    assert!(refreshed.is_some_and(|count| count.parse::<u32>().is_ok_and(|count| count >= 2)), "{live}");
+    in_each(|browser| {
+        let see = |path: &str| {
+            browser.open(&format!("http://{}{path}", served.address));
+            browser.elements()
+        };
+        let list = see("/");
+        assert_eq!(list.matches("class=\"tick\"").count(), 9, "{list}");
+        let filtered = see("/?verdict=invalid");
+        assert!(
+            filtered.matches("class=\"tick\"").count() == 1 && filtered.contains("stale read"),
+            "{filtered}"
+        );
+        let run = see("/run/invalid/20260724T091507-7/");
+        assert!(run.contains("Invalid") && run.contains("href=\"counterexample.html\""), "{run}");
+        assert!(see("/run/invalid/20260724T091507-7/counterexample.html").contains("why it cannot be"));
+        assert!(
+            see("/run/register/20260724T091500-0/report.html").contains("<title>ran</title>"),
+            "its script runs"
+        );
+        let live = see("/live/live/20260724T091511-1/");
+        assert!(live.contains("Running") && live.contains("n2 in term 4"), "{live}");
+        browser.wait_for("Number(document.querySelector('[data-refreshed]')?.dataset.refreshed) >= 2");
+    });
+}
+
+#[test]
+#[ignore = "second tier: a browser"]
+fn after_back_the_filters_fit_the_list() {
+    let served = Served::new(None);
+    in_each(|browser| {
+        let shows = |verdict: &str| {
+            browser.wait_for(&format!(
+                "location.search.includes('verdict={verdict}') && document.readyState == 'complete'"
+            ));
+        };
+        browser.open(&format!("http://{}/", served.address));
+        for verdict in ["invalid", "valid"] {
+            browser.click(&format!("select[name=verdict] option[value={verdict}]"));
+            browser.click(".filters button");
+            shows(verdict);
+        }
+        browser.back();
+        shows("invalid");
+        let shown =
+            "[document.querySelector('[name=verdict]').value, document.querySelectorAll('td.tick').length]";
+        assert_eq!(browser.value(shown), json!(["invalid", 1]));
+    });
 }

@@ -200,7 +200,11 @@ impl<'a> Live<'a> {
         let leader = async {
             loop {
                 let leader = admin.leader_name().await;
-                self.leaders.borrow_mut().note(self.clock.now(), leader.as_deref());
+                let is_new = self.leaders.borrow_mut().note(self.clock.now(), leader.as_deref());
+                if is_new && !system.profile().has_planted_bugs {
+                    // This is only for the live page. The end of the run writes the file again, and reports an error.
+                    let _ = self.leaders.borrow().write(self.folder);
+                }
                 progress.leader.replace(leader.or_else(|| admin.led_groups()));
                 sleep(STATUS_INTERVAL).await;
             }

@@ -7,33 +7,21 @@ use std::io;
 use std::path::Path;
 
 use rafture_checker::counterexample::Counterexample;
-use rafture_reports::fault::LeaderChange;
+use rafture_reports::fault::{LeaderChange, SEEN_LEADERS, Seen, seen_leaders};
 use rafture_workloads::systems::Layout;
-use serde::{Deserialize, Serialize};
 
-/// The file in the folder of a run.
-const FILE: &str = "leaders.jsonl";
 /// A leader that is first seen within this time after a moment may have led at that moment already.
 const DELAY_NS: i64 = 1_000_000_000;
-
-/// The first time at which a node was seen to lead, after another one.
-#[derive(Serialize, Deserialize)]
-struct Seen {
-    time: i64,
-    node: String,
-    /// 0 if it is not known.
-    #[serde(default)]
-    term: u64,
-}
 
 #[derive(Default)]
 pub(super) struct SeenLeaders(Vec<Seen>);
 
 impl SeenLeaders {
-    pub(super) fn note(&mut self, time_ns: u64, leader: Option<&str>) {
-        if let Some(node) = leader.filter(|&node| self.0.last().is_none_or(|last| last.node != node)) {
-            self.0.push(Seen { time: time_ns.cast_signed(), node: node.to_owned(), term: 0 });
-        }
+    /// Returns whether the leader is another one than before.
+    pub(super) fn note(&mut self, time_ns: u64, leader: Option<&str>) -> bool {
+        let new = leader.filter(|&node| self.0.last().is_none_or(|last| last.node != node));
+        self.0.extend(new.map(|node| Seen { time: time_ns.cast_signed(), node: node.to_owned(), term: 0 }));
+        new.is_some()
     }
 
     /// Those that an observer saw, if any, each with its time, node and term. It asks more often, and knows terms.
@@ -53,19 +41,13 @@ impl SeenLeaders {
 
     pub(super) fn write(&self, run: &Path) -> io::Result<()> {
         let lines = self.0.iter().map(|seen| Ok(serde_json::to_string(seen)? + "\n"));
-        fs::write(run.join(FILE), lines.collect::<io::Result<String>>()?)
+        fs::write(run.join(SEEN_LEADERS), lines.collect::<io::Result<String>>()?)
     }
 }
 
 /// The leaders that the reports of a run show: those of its traces, or else those that were seen.
 pub fn shown(run: &Path, traced: Vec<LeaderChange>) -> Vec<LeaderChange> {
-    if !traced.is_empty() {
-        return traced;
-    }
-    // A stored run may have no such file.
-    let text = fs::read_to_string(run.join(FILE)).unwrap_or_default();
-    let seen = text.lines().map_while(|line| serde_json::from_str(line).ok());
-    seen.map(|Seen { time, node, term }| LeaderChange { time_ns: time, node, term }).collect()
+    if traced.is_empty() { seen_leaders(run) } else { traced }
 }
 
 /// Whether the leaders that were seen tell the leader and its term at the start of the operation that no order explains.

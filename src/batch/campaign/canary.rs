@@ -59,7 +59,7 @@ impl CampaignRun<'_> {
         if self.campaign.has_canary && !self.has_answer(&PlannedCanary::new(&[&wanted.defect])) {
             let numbers = (1..).take_while(|_| !self.runner.is_interrupted());
             let line = self.try_canary(wanted.tries, numbers.map(|number| self.run_planted_bug(number)))?;
-            tracing::info!("{line}");
+            self.progress.note(&line);
         }
         Ok(())
     }

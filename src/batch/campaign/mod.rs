@@ -11,6 +11,7 @@
 //! | `lines` | the sum of the line coverage |
 //! | `spelling` | names in the known failures that cannot exist |
 //! | `night_folder` | what is stored of a night |
+//! | `progress` | what the user sees meanwhile |
 //! | `summary` | the failures and the verdict of a night |
 //! | `searches` | runs that are searches in the simulator |
 //! | `merge` | the stores of several machines in one |
@@ -24,6 +25,7 @@ pub(super) mod known;
 mod lines;
 mod merge;
 mod night_folder;
+mod progress;
 mod searches;
 mod spelling;
 mod summary;
@@ -36,17 +38,13 @@ use std::time::{Duration, Instant};
 use clap::{Args, Subcommand};
 use nix::sys::signal::Signal;
 use rafture_checker::verdict::Verdict;
-use rafture_reports::campaign::failures::Accepted;
-use rafture_reports::campaign::{Entry, Night, is_conclusive};
-use rafture_reports::results::violations::Violation;
-use rafture_reports::shortened;
-use rafture_reports::text_drawing::plain;
+use rafture_reports::campaign::{Entry, Night};
 use rafture_reports::{RunFolder, Store};
 use serde_json::json;
 use tokio::sync::watch;
 
 use super::journal::Journal;
-use super::runner::{Done, Runner, Shard, child};
+use super::runner::{Runner, Shard, child};
 use super::triage::Triaged;
 use crate::command_line::as_started;
 use crate::coverage::CoverageFlags;
@@ -58,8 +56,10 @@ use crate::workers::{self, NO_PANIC};
 use campaign_file::{Campaign, Cell, Kind};
 use lines::Lines;
 use night_folder::{CANARY, NightFolder};
+use progress::Progress;
 
 pub(crate) use merge::MergeArguments;
+pub(crate) use night_folder::forget_deleted_runs;
 pub(super) use night_folder::night_of;
 pub use night_folder::runs_of_nights;
 
@@ -141,6 +141,7 @@ struct CampaignRun<'a> {
     /// Before this time, a valid run is no reason to write the summaries.
     next_summary: Mutex<Instant>,
     lines: Option<Lines>,
+    progress: Progress,
 }
 
 /// Makes the runs of a night, or merges stores. Returns the worst verdict of all runs, or `vacuous` if the planted bug was not
@@ -203,13 +204,15 @@ pub fn campaign(
     };
     (folder.record.ended, folder.record.stopped) = (false, None);
     let (cancelled, next_summary) = (OnceLock::new(), Mutex::new(Instant::now()));
+    let progress = Progress::start(runner.spent_before, runner.budget);
     let mut night =
-        CampaignRun { campaign: &campaign, folder, labels, runner, cancelled, next_summary, lines };
+        CampaignRun { campaign: &campaign, folder, labels, runner, cancelled, next_summary, lines, progress };
     let stored = if campaign.is_exploring {
         night.explore(shard, given_jobs.is_some())?
     } else {
         night.make_runs(shard)?
     };
+    drop(night.progress);
     let (verdict, folder) = (stored.verdict, &night.folder.path);
     hand_over(&store, folder);
     crate::run::warn(stored.failures.iter().filter_map(|failure| failure.warning.clone()));
@@ -242,36 +245,12 @@ fn print_summary(folder: &Path, mut stored: Night) {
     print!("{}", stored.terminal());
 }
 
-/// With the time of the night before it, a line of progress has at most 100 characters.
-const PROGRESS_CHARACTERS: usize = 91;
-
-/// What tells the user about a finished run. A reason that does not fit gets a line of its own.
-fn progress_line(stored: &Entry, accepted: &[Accepted]) -> String {
-    let Entry { verdict, title, seconds, label, sentence, facts, .. } = stored;
-    let signatures = facts.violations.iter().filter(|one| one.excuse.is_none()).map(Violation::signature);
-    // A label groups runs, so it has lost the numbers of its sentence.
-    let other = (*verdict != Verdict::Valid).then(|| if is_conclusive(*verdict) { label } else { sentence });
-    let why = signatures.reduce(|all, next| format!("{all}, {next}")).or(other.cloned());
-    let rest = Some(Triaged::alone(stored, accepted).verdict())
-        .filter(|rest| rest != verdict && *rest != Verdict::Valid);
-    let rest = rest.map(|rest| format!("; {rest} without what is accepted")).unwrap_or_default();
-    let head = format!("{verdict} {title} in {seconds:.1} s");
-    let why = why.map(|why| format!(": {}", plain(&why))).unwrap_or_default();
-    // The summary has the whole reason.
-    let mut lines = vec![format!("{head}{why}{rest}")];
-    if lines[0].chars().count() > PROGRESS_CHARACTERS {
-        let parts = [&why, &rest].map(|part| part.trim_start_matches([':', ';', ' ']).to_owned());
-        lines = [head].into_iter().chain(parts).filter(|line| !line.is_empty()).collect();
-    }
-    Vec::from_iter(lines.iter().map(|line| shortened(line, PROGRESS_CHARACTERS - 1))).join("\n         ")
-}
-
 impl CampaignRun<'_> {
     /// Draws runs until the budget is spent, and writes the summaries.
     fn explore(&mut self, shard: Shard, has_fixed_jobs: bool) -> Result<Night, Error> {
         let journal = night_folder::journal(&self.folder.path)?;
         self.folder.recover_runs(&[], &journal)?;
-        journal.all()?.iter().for_each(|stored| self.runner.count(self.is_failure(stored)));
+        self.recall(&journal.all()?, None);
         let left = self.runner.budget.unwrap_or_default().saturating_sub(self.runner.spent_before);
         let (name, night) = (&self.folder.record.name, &self.folder.record.night);
         tracing::info!("{name} {night}: searching for {}", Span(Duration::from_secs(left.as_secs())));
@@ -286,6 +265,12 @@ impl CampaignRun<'_> {
         self.finish(is_complete)
     }
 
+    /// Takes up the runs from before an interruption. `total` is the number of runs that a file lists.
+    fn recall(&self, runs: &[Entry], total: Option<usize>) {
+        runs.iter().for_each(|stored| self.runner.count(self.is_failure(stored)));
+        self.progress.recall(runs, total);
+    }
+
     /// Whether a run counts for `--stop-after`.
     fn is_failure(&self, stored: &Entry) -> bool {
         let verdict = Triaged::alone(stored, &self.folder.record.setup.accepted).verdict();
@@ -296,6 +281,7 @@ impl CampaignRun<'_> {
     fn count(&self, journal: &Journal<Entry>, stored: &Entry) -> Result<(), Error> {
         journal.put(stored.cell.to_string(), stored.clone())?;
         self.runner.count(self.is_failure(stored));
+        self.progress.add(stored, &self.folder.record.setup.accepted);
         self.sum_up(stored.verdict != Verdict::Valid)
     }
 
@@ -315,8 +301,8 @@ impl CampaignRun<'_> {
         let cells = self.campaign.cells(self.folder.seed(self.campaign));
         let journal = night_folder::journal(&self.folder.path)?;
         self.folder.recover_runs(&cells, &journal)?;
-        journal.all()?.iter().for_each(|stored| self.runner.count(self.is_failure(stored)));
         let mut share = shard.select(&cells);
+        self.recall(&journal.all()?, Some(share.len()));
         // Otherwise a time budget would leave out the same combinations every night.
         share.sort_by_key(|cell| cell.round);
         let missing = || share.iter().filter(|cell| journal.get(&cell.key()).is_none()).count();
@@ -333,7 +319,7 @@ impl CampaignRun<'_> {
             until_interrupt(self.find_canary())?;
         }
         let tasks = Vec::from_iter(share.iter().filter(|cell| journal.get(&cell.key()).is_none()));
-        until_interrupt(self.runner.run(tasks.into_iter(), |cell| self.make_cell(cell, &journal)).map(drop))?;
+        until_interrupt(self.runner.for_each(tasks.into_iter(), |cell| self.make_cell(cell, &journal)))?;
 
         let is_foreign = |cell: &Cell| cell.system != "rafture" && self.campaign.kind == Kind::Runs;
         let remark =
@@ -353,13 +339,12 @@ impl CampaignRun<'_> {
         night_folder::write_summaries(&self.folder.path)
     }
 
-    fn make_cell(&self, cell: &Cell, journal: &Journal<Entry>) -> Done<()> {
+    fn make_cell(&self, cell: &Cell, journal: &Journal<Entry>) -> Result<(), Error> {
         let stored = self.run(cell, &cell.key())?;
         if stored.verdict == Verdict::Valid {
             let _ = std::fs::remove_file(self.folder.log(&cell.key()));
         }
-        self.count(journal, &stored)?;
-        Ok(((), progress_line(&stored, &self.folder.record.setup.accepted)))
+        self.count(journal, &stored)
     }
 
     /// Makes one run or search. `key` is that of the cell, or [`CANARY`]. A run that an interruption has cut short is [`Error::Interrupted`].

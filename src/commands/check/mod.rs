@@ -424,6 +424,7 @@ fn write_page(path: &Path, file: &Path, answer: &Answer, arguments: &CheckArgume
         history: &answer.recorded.history,
         faults: &[],
         command: Some(&command),
+        has_report: false,
     });
     std::fs::write(path, page).map_err(|source| Error::UnwritableFile(path.to_owned(), source))
 }

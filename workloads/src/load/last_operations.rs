@@ -237,7 +237,8 @@ impl<'a> Ending<'a> {
         patience: &mut Duration,
     ) -> (Completion, usize) {
         let (recorder, nodes) = (&self.recorders[*workload], &self.layout.nodes);
-        let open = recorder.invoke(recorder.new_process(), operation, &nodes[client.node()].name, None);
+        let open =
+            recorder.invoke(recorder.new_process(), operation, &nodes[client.node_for(operation)].name, None);
         let deadline = match task.is_single(self.workloads) {
             true => Instant::now() + self.start_time + self.limit,
             // The node may be silent, and another one answers.

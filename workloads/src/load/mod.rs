@@ -293,7 +293,7 @@ impl Worker {
                 self.keys.insert(step.key.clone(), self.recorder.now());
             }
         }
-        let node = &self.layout.nodes[self.client.node()].name;
+        let node = &self.layout.nodes[self.client.node_for(operation)].name;
         let open = self.recorder.invoke(self.process, operation, node, intended_ns);
         let started = Instant::now();
         let deadline = started + self.timeout().max(patience);

@@ -180,6 +180,10 @@ pub trait Sampler: Send {
 pub trait Client: Send {
     /// The number of the node that the next operation is sent to first.
     fn node(&self) -> usize;
+    /// The same for this operation, which may have nodes of its own.
+    fn node_for(&self, _: &Operation) -> usize {
+        self.node()
+    }
     /// Does an operation, and returns its outcome before `deadline`, with the number of the last node that was tried.
     fn invoke<'a>(
         &'a mut self,

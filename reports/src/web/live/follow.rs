@@ -12,7 +12,7 @@ use rafture_checker::history::{EventKind, Process};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::fault::{FaultSpan, parse_ledger};
+use crate::fault::{FaultSpan, LeaderChange, parse_ledger, restarts_nodes, seen_leaders};
 
 /// If the history is already longer at the first request, only its end is read.
 const HISTORY_MAX: u64 = 32 << 20;
@@ -37,7 +37,7 @@ pub(in crate::web) struct Live {
     /// The time of the last event, in nanoseconds since the start of the run.
     pub(super) time_ns: u64,
     pub(super) faults: Vec<FaultSpan>,
-    pub(super) leader: Option<(String, u64)>,
+    pub(super) leader: Option<LeaderChange>,
     pub(super) is_alive: bool,
     /// Whether the start of the history was not read.
     pub(super) is_cut: bool,
@@ -92,7 +92,14 @@ impl Live {
         if let Ok(faults) = parse_ledger(&ledger) {
             self.faults = faults;
         }
-        self.leader = leader(&self.folder);
+        let is_down = |node: &String| {
+            self.active_faults().any(|fault| {
+                restarts_nodes(&fault.kind) && !fault.kills_later() && fault.nodes.contains(node)
+            })
+        };
+        let traced = traced_leader(&self.folder).filter(|leader| !is_down(&leader.node));
+        let seen = || seen_leaders(&self.folder).pop().filter(|leader| !is_down(&leader.node));
+        self.leader = traced.or_else(seen);
         self.is_alive = is_running(&self.folder);
     }
 
@@ -174,7 +181,7 @@ impl Tail {
 }
 
 /// The node that became leader in the highest term, according to the traces of the nodes.
-fn leader(folder: &Path) -> Option<(String, u64)> {
+fn traced_leader(folder: &Path) -> Option<LeaderChange> {
     let nodes = fs::read_dir(folder.join("nodes")).ok()?.flatten();
     let elected = nodes.filter_map(|node| {
         let name = node.file_name().into_string().ok()?;
@@ -184,9 +191,10 @@ fn leader(folder: &Path) -> Option<(String, u64)> {
             line.windows(role.len()).any(|window| window == role)
         });
         let last = roles.filter_map(|line| serde_json::from_slice::<Value>(line).ok()).next()?;
-        (last["role"] == "leader").then(|| Some((name, last["term"].as_u64()?)))?
+        (last["role"] == "leader")
+            .then(|| Some(LeaderChange { time_ns: 0, node: name, term: last["term"].as_u64()? }))?
     });
-    elected.max_by_key(|(_, term)| *term)
+    elected.max_by_key(|leader| leader.term)
 }
 
 /// Whether the controller of this run still works on it. Otherwise, a run without results will never have any.

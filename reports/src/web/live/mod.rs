@@ -72,7 +72,7 @@ fn draw(live: &Live) -> Markup {
         (true, _) => ("Running", "valid", ""),
     };
     let leader = live.leader.as_ref();
-    let leader = leader.map_or_else(|| "–".to_owned(), |(node, term)| format!("{node} in term {term}"));
+    let leader = leader.map_or_else(|| "–".to_owned(), |leader| leader.label(" in term "));
     html! {
         header class=(tone) {
             h1 { (title) " " span { (seconds(live.time_ns)) } }

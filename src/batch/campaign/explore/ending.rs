@@ -10,7 +10,6 @@ use rafture_reports::campaign::{Entry, Facts, Feature};
 
 use super::tally::EXAMPLES;
 use super::{Explorer, Made};
-use crate::batch::campaign::progress_line;
 use crate::batch::journal::unwritable;
 use crate::error::Error;
 use crate::run::{retention, seen_leaders, traces};
@@ -21,12 +20,6 @@ const OBSTACLES_MAX: usize = 50;
 const BROKEN_EXAMPLES: usize = 10;
 
 impl Explorer<'_> {
-    /// Counts a run, and returns its line for the user.
-    pub(super) fn announce(&self, made: Made) -> Result<String, Error> {
-        let line = progress_line(&made.stored, self.accepted());
-        self.count(made).map(|()| format!("{:5.0} s  {line}", self.night.runner.spent().as_secs_f64()))
-    }
-
     /// Makes a run part of the night. Only the first examples of each outcome keep their large files.
     pub(super) fn count(&self, Made { mut stored, results }: Made) -> Result<(), Error> {
         if let Some((folder, results)) = self.folder(&stored)?.zip(results) {
@@ -85,7 +78,7 @@ impl Explorer<'_> {
                 || self.leading_keys(&made.stored).iter().any(|key| !state.led.contains(key));
         drop(state);
         if has_news {
-            return self.announce(made).map(|line| tracing::info!("{line}"));
+            return self.count(made);
         }
         let Some(folder) = self.folder(&made.stored)? else { return Ok(()) };
         fs::remove_dir_all(folder.path()).map_err(unwritable(folder.path()))

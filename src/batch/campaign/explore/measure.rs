@@ -8,7 +8,6 @@ use rafture_nemesis::cluster::SLOW_START;
 use rafture_nemesis::fault::{FaultSpec, Target};
 use rafture_reports::Results;
 use rafture_reports::campaign::Untested;
-use rafture_reports::text_drawing::plain;
 use rafture_workloads::systems::guarantees;
 use serde::{Deserialize, Serialize};
 
@@ -112,9 +111,8 @@ impl Measured {
 }
 
 impl Explorer<'_> {
-    /// Returns the line for the user, if the step has made a run.
-    pub(super) fn measure(&self, step: Step) -> Result<Option<String>, Error> {
-        let line = match step {
+    pub(super) fn measure(&self, step: Step) -> Result<(), Error> {
+        match step {
             Step::Plain => self.run_plain().inspect_err(|_| _ = self.works.set(false)),
             Step::Failover => self.measure_failover(),
             Step::Restart => self.measure_restart(),
@@ -125,7 +123,7 @@ impl Explorer<'_> {
             measured.missing.retain(|other| *other != step);
             write_json(&self.night.folder.path.join(MEASURED_FILE), measured)?;
         }
-        Ok(line)
+        Ok(())
     }
 
     /// A client process spends its first seconds on its start.
@@ -139,7 +137,7 @@ impl Explorer<'_> {
     }
 
     /// The night ends if no operation succeeds, also in a longer run.
-    fn run_plain(&self) -> Result<Option<String>, Error> {
+    fn run_plain(&self) -> Result<(), Error> {
         let served = |made: &Made| made.results.clone().filter(|results| results.throughput > 0.0);
         let mut first = self.make(&self.described(), Purpose::Reference)?;
         if served(&first).is_none() && !self.is_over() {
@@ -157,7 +155,7 @@ impl Explorer<'_> {
             };
             self.state().measured.refused.extend(self.space.workloads.iter().filter_map(too_old));
         } else {
-            tracing::warn!("the system does not work without faults: {}", plain(&first.stored.sentence));
+            self.night.progress.note("the system does not work without faults");
             self.state().untested.push(Untested {
                 name: "the system works without faults".into(),
                 sentence: "The system does not work without faults, so the night has ended at once.".into(),
@@ -168,12 +166,12 @@ impl Explorer<'_> {
                 verdict: Verdict::Harness,
             });
         }
-        let line = self.announce(first)?;
+        self.count(first)?;
         if results.is_some() {
             self.try_add()?;
         }
         let _ = self.works.set(results.is_some());
-        Ok(Some(line))
+        Ok(())
     }
 
     /// All rates of the night follow from its fastest run without faults.
@@ -198,25 +196,25 @@ impl Explorer<'_> {
             || results.latency.values().any(|latency| latency.max_ms / 1e3 > results.time_limit_s / 5.0);
     }
 
-    fn measure_capacity(&self) -> Result<Option<String>, Error> {
+    fn measure_capacity(&self) -> Result<(), Error> {
         let has_stalled = self.state().measured.has_stalled;
         let settings =
             if has_stalled { self.described().with("time-limit", WARM_UP) } else { self.described() };
         let rate = self.space.usual.rate.filter(|_| !self.space.is_given("rate"));
         let higher = rate.map(|rate| settings.clone().with_rate((RATE_FACTOR * rate).min(100_000.0)));
         let Some(settings) = higher.or(has_stalled.then_some(settings)).filter(|one| self.fits(one)) else {
-            return Ok(None);
+            return Ok(());
         };
         let made = self.make(&settings.with_seed(self.seed(4)), Purpose::Trial)?;
         made.results.iter().for_each(|results| self.note_speed(results));
-        self.end_trial(made).map(|()| None)
+        self.end_trial(made)
     }
 
     /// If nobody reports the leader, each node has its turn.
-    fn measure_failover(&self) -> Result<Option<String>, Error> {
+    fn measure_failover(&self) -> Result<(), Error> {
         // If one failure ends the night, it should be one without faults, and the last run of the store.
         if self.night.runner.failures_max == Some(1) && !*self.works.wait() {
-            return Ok(None);
+            return Ok(());
         }
         let rounds =
             if self.space.knows_leader() && self.state().measured.election_s < 1.0 { FAILOVERS } else { 1 };
@@ -224,28 +222,28 @@ impl Explorer<'_> {
             true => vec!["pause@leader".to_owned()],
             false => (1..=self.space.plain_size()).map(|node| format!("pause@n{node}")).collect(),
         };
-        let Some(made) = self.until_served(&targets, rounds, 2)? else { return Ok(None) };
+        let Some(made) = self.until_served(&targets, rounds, 2)? else { return Ok(()) };
         // The run without faults is the simpler example of a failure that both have.
         if !*self.works.wait() || !self.keys(&made.stored).is_empty() {
-            return self.end_trial(made).map(|()| None);
+            return self.end_trial(made);
         }
         let outages = self.outages_s(&made);
         // Only the pause of the leader shows a failover.
         let place =
             if self.space.knows_leader() { outages.len() / 2 } else { outages.len().saturating_sub(1) };
         self.state().measured.failover_s = outages.get(place).copied();
-        self.announce(made).map(Some)
+        self.count(made)
     }
 
-    fn measure_restart(&self) -> Result<Option<String>, Error> {
-        let Some(made) = self.until_served(&["kill@all".into()], 1, 3)? else { return Ok(None) };
+    fn measure_restart(&self) -> Result<(), Error> {
+        let Some(made) = self.until_served(&["kill@all".into()], 1, 3)? else { return Ok(()) };
         let waited =
             made.results.as_ref().and_then(|results| results.figure(|figures| figures.node_cpu_wait));
         let (restart_s, mut state) = (self.outages_s(&made).pop(), self.state());
         (state.measured.restart_s, state.measured.has_busy_restarts) =
             (restart_s, waited > Some(BUSY_WAIT_SHARE));
         drop(state);
-        self.announce(made).map(Some)
+        self.count(made)
     }
 
     /// A run in which a wait for service follows each of these faults. A fault of one node lasts through its wait. `None` if the night has

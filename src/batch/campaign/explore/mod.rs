@@ -183,7 +183,7 @@ impl Explorer<'_> {
         });
         let work = |(task, permit): (Result<Task, Error>, Permit<'_>)| {
             let line = self.work(task?, permit, &gate)?;
-            line.into_iter().for_each(|line| tracing::info!("{line}"));
+            line.into_iter().for_each(|line| self.night.progress.note(&line));
             Ok(())
         };
         self.night.runner.for_each(tasks, work)
@@ -351,7 +351,7 @@ impl Explorer<'_> {
         }
     }
 
-    /// Returns the line for the user.
+    /// Returns what the night has learned beside the verdict of a run.
     fn work(&self, task: Task, permit: Permit<'_>, gate: &Gate) -> Result<Option<String>, Error> {
         let (settings, turn) = match task {
             // A run that ends at a well-known violation would not test what comes after it.
@@ -359,7 +359,7 @@ impl Explorer<'_> {
                 (settings.with(KEEP_GOING, true), turn)
             }
             Task::Run(settings, turn) => (settings, turn),
-            Task::Measure(step) => return self.measure(step),
+            Task::Measure(step) => return self.measure(step).map(|()| None),
             Task::SecondTry(cell) => return self.try_again(cell).map(Some),
             Task::Start(feature) => {
                 drop(permit);
@@ -399,7 +399,7 @@ impl Explorer<'_> {
                 self.state().agenda.take_back(&settings, &BTreeMap::new());
                 self.end_trial(made).map(|()| Some(line))
             }
-            None => self.announce(made).map(Some),
+            None => self.count(made).map(|()| None),
         }
     }
 

@@ -66,7 +66,7 @@ impl Explorer<'_> {
         });
         if both.len() == 2 {
             let line = self.find_refused_workloads(&self.light().with("workload", both.join(",")))?;
-            line.into_iter().for_each(|line| tracing::info!("{line}"));
+            line.into_iter().for_each(|line| self.night.progress.note(&line));
         }
         Ok(())
     }
@@ -175,7 +175,7 @@ impl Explorer<'_> {
         };
         self.refuse(feature, &made)?;
         made.blame_start(feature);
-        self.announce(made)
+        self.count(made).map(|()| format!("a cluster with `{feature}` did not start again"))
     }
 
     /// The second of two starts with a setting that have both failed. Some systems fail to start now and then.

@@ -1,7 +1,7 @@
 //! Nights whose runs are written as a few words each.
 
 use rafture_reports::campaign::failures::Status;
-use rafture_reports::campaign::{Features, POWER_LOSS};
+use rafture_reports::campaign::{Features, POWER_LOSS, Untested};
 use rafture_reports::results::OutageQuantiles;
 use rafture_reports::results::violations::Kind;
 use serde_json::json;
@@ -282,6 +282,53 @@ fn a_night_of_drawn_runs_needs_most_of_them_to_be_conclusive() {
 }
 
 #[test]
+fn the_summary_of_a_night_with_one_failure_is_this() {
+    let setup = Setup { is_exploring: true, ..Setup::default() };
+    let night = night(&["valid", "crash/no-term<panic: no term", "valid", "vacuous", "valid"], setup, None);
+    let expected = "\
+";
+    assert_eq!(night.terminal(), expected);
+}
+
+#[test]
+fn a_summary_fits_one_screen_however_much_the_night_has_to_say() {
+    let long = "This sentence has many words, and does not end soon. ".repeat(9);
+    let points =
+        (0..6).map(|number| Untested::new("point", Verdict::Valid, format!("{number} {long}"), "Try again."));
+    let setup = Setup {
+        is_exploring: true,
+        notes: vec![long.clone(); 4],
+        untested: points.collect(),
+        ..Setup::default()
+    };
+    let text = night(&["valid", &format!("crash/a<{}", long.replace(' ', "_"))], setup, None).terminal();
+    assert!(text.lines().count() < 30 && text.ends_with("The page has more.\n"), "{text}");
+    for needed in ["1 × crash/a", "repeat: rafture run", "what could not be tested", "what to do now"] {
+        assert!(text.contains(needed), "{needed}: {text}");
+    }
+}
+
+#[test]
+fn a_night_that_did_not_work_has_its_reason_once_and_its_page_begins_with_what_to_do() {
+    let mut setup = Setup { is_exploring: true, ..Setup::default() };
+    setup.possible.faults.extend(["kill", "pause"].map(|kind| (kind.to_owned(), Default::default())));
+    let mut entries = Vec::from_iter((0..4).map(|cell| entry(cell, Verdict::Harness, "port")));
+    for (run, fault) in entries.iter_mut().zip(["kill", "kill", "pause", "pause"]) {
+        (run.sentence, run.facts.example.features) =
+            ("The port is in use".into(), [fault].into_iter().collect());
+    }
+    let night = stored(Frame { setup, ..frame() }, entries, None);
+    let (text, page) = (night.terminal(), night.html(&str::to_owned));
+    assert!(
+        text.contains("No run has tested `pause`") && text.matches("port is in use").count() == 1,
+        "{text}"
+    );
+    let places =
+        ["What to do now", "What failed", "port is in use"].map(|words| page.find(words).expect(words));
+    assert!(places.is_sorted(), "{page}");
+}
+
+#[test]
 fn runs_with_one_label_are_one_group_and_the_worst_group_comes_first() {
     let night = stored(frame(), failing(), None);
     let text = night.terminal();
@@ -394,7 +441,7 @@ fn texts_of_systems_cannot_become_markup() {
     for bad in ["\n# heading", "\u{1b}"] {
         assert!(!text.contains(bad) && !night.terminal().contains(bad), "{bad:?} in {text}");
     }
-    let page = night.html(&|run| format!("../{run}"));
+    let page = night.html(&|run| format!("../{run}/"));
     assert!(!page.contains("<img") && !page.contains('\u{1b}'), "{page}");
     // Inside code, nothing is markup.
     let outside_of = |text: String, fence| text.split(fence).step_by(2).collect::<String>();

@@ -237,7 +237,8 @@ impl System for Described {
     }
 
     fn client(&self, layout: Arc<Layout>, route: Route) -> Box<dyn Client> {
-        clients::new(&self.plan, layout, route, &self.health.accepting, None)
+        let nodes = self.plan.file.client_nodes(layout.nodes.len());
+        clients::new(&self.plan, layout, (nodes, route), &self.health.accepting, None)
     }
 
     fn supports(&self, operation: &Operation) -> bool {

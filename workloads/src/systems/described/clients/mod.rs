@@ -53,15 +53,14 @@ impl Clients {
     }
 }
 
-/// A client for the built-in workloads, or for an `own` one. If the leader is inferred, it reports what it sees to `seen`.
+/// A client that goes to `nodes`, for the built-in workloads or for an `own` one. If the leader is inferred, it reports what it sees to `seen`.
 pub(super) fn new(
     plan: &Arc<Plan>,
     layout: Arc<Layout>,
-    route: Route,
+    (nodes, route): (Vec<usize>, Route),
     seen: &Accepting,
     own: Option<&OwnWorkload>,
 ) -> Box<dyn Client> {
-    let nodes = plan.file.client_nodes(layout.nodes.len());
     let seen = (!plan.reports_leader()).then(|| seen.clone());
     let client = match &plan.clients {
         Clients::Http(requests) => {

@@ -186,6 +186,14 @@ impl Description {
         self.setup_at(number.saturating_sub(1), node.peers.len())
     }
 
+    /// The kinds that operations of own workloads name.
+    pub(crate) fn named_kinds(&self) -> impl Iterator<Item = Setup<'_>> {
+        let actions = self.workloads.0.iter().flat_map(|(_, workload)| &workload.operations.0);
+        self.setups().filter(move |setup| {
+            actions.clone().any(|(_, action)| action.kind.as_deref() == Some(setup.name))
+        })
+    }
+
     /// The nodes to which clients go.
     pub(crate) fn client_nodes(&self, size: usize) -> Vec<usize> {
         let serving = self.setups().filter(|setup| setup.has_clients);

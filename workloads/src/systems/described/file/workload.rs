@@ -67,6 +67,8 @@ pub(crate) struct Action {
     pub(crate) forget: Names,
     /// Whether a result says that the operation had no effect.
     pub(crate) declined: Option<Expression>,
+    /// The kind of nodes to which it goes, instead of the nodes for clients.
+    pub(crate) kind: Option<String>,
     /// Its command, if the clients speak RESP.
     #[serde(default)]
     pub(crate) resp: Vec<String>,

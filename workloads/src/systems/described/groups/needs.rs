@@ -110,7 +110,9 @@ impl Groups {
     }
 
     fn reach_clients(&self, healthy: &[usize]) -> bool {
-        healthy.iter().any(|&node| self.file().setup_at(node, self.size()).has_clients)
+        let kinds = || healthy.iter().map(|&node| self.file().setup_at(node, self.size()));
+        kinds().any(|kind| kind.has_clients)
+            && self.file().named_kinds().all(|named| kinds().any(|kind| kind.number == named.number))
     }
 
     /// Nobody has said what a kind without groups needs, so it needs its majority. If there are groups, one node for clients is enough.

@@ -139,8 +139,19 @@ impl OwnWorkload {
     }
 
     pub(in crate::systems) fn client(&self, layout: Arc<Layout>, route: Route) -> Box<dyn Client> {
-        let client = super::clients::new(&self.plan, layout, route, &self.accepting, Some(self));
-        Box::new(requests::OwnClient { client, workload: self.clone() })
+        let (file, size) = (&self.plan.file, layout.nodes.len());
+        let among = |nodes, seen: &Accepting| {
+            super::clients::new(&self.plan, Arc::clone(&layout), (nodes, route), seen, Some(self))
+        };
+        let own = file
+            .named_kinds()
+            .filter(|kind| self.actions().any(|(_, action)| action.kind.as_deref() == Some(kind.name)));
+        // The leader is inferred only from the answers of the nodes for clients.
+        let of_kinds = own.map(|kind| {
+            (kind.name.into(), among(file.nodes_of(kind.number, size).collect(), &Accepting::default()))
+        });
+        let (client, of_kinds) = (among(file.client_nodes(size), &self.accepting), of_kinds.collect());
+        Box::new(requests::OwnClient { client, of_kinds, workload: self.clone() })
     }
 
     /// Notes that an expression of an operation has no value. That ends the run, and no further operation is sent.

@@ -1,5 +1,7 @@
 //! What the clients of all protocols have in common for an own operation: its placeholders, and what its result means.
 
+use std::collections::BTreeMap;
+
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::Value;
@@ -58,6 +60,8 @@ fn part_of(operation: &Operation, name: &str) -> Option<String> {
 /// The client of an own workload. `client` carries the requests.
 pub(super) struct OwnClient {
     pub(super) client: Box<dyn Client>,
+    /// These carry the operations that name a kind of nodes.
+    pub(super) of_kinds: BTreeMap<String, Box<dyn Client>>,
     pub(super) workload: OwnWorkload,
 }
 
@@ -94,8 +98,12 @@ impl Client for OwnClient {
         self.client.node()
     }
 
+    fn node_for(&self, operation: &Operation) -> usize {
+        self.workload.action(operation).kind.as_ref().map_or(&self.client, |kind| &self.of_kinds[kind]).node()
+    }
+
     fn allow_backoff(&mut self) {
-        self.client.allow_backoff();
+        self.of_kinds.values_mut().chain([&mut self.client]).for_each(|client| client.allow_backoff());
     }
 
     fn invoke<'a>(
@@ -109,10 +117,12 @@ impl Client for OwnClient {
                 tokio::time::sleep_until(deadline).await;
                 return (
                     Completion::Fail("not sent, because the workload has a mistake".into()),
-                    self.node(),
+                    self.node_for(operation),
                 );
             }
-            match self.client.invoke(operation, deadline).await {
+            let of_kind =
+                self.workload.action(operation).kind.as_ref().and_then(|kind| self.of_kinds.get_mut(kind));
+            match of_kind.unwrap_or(&mut self.client).invoke(operation, deadline).await {
                 (Completion::Ok(result), node) => (self.workload.completion(operation, result), node),
                 other => other,
             }

@@ -86,6 +86,11 @@ impl Lint<'_> {
             }
             _ => self.note(&below("resp"), "needs `client = \"resp\"` (hint: remove it)"),
         }
+        let kinds = Vec::from_iter(file.kinds.0.iter().map(|(name, _)| name.as_str()));
+        if action.kind.as_deref().is_some_and(|kind| !kinds.contains(&kind)) {
+            let hint = if kinds.is_empty() { "remove it, or add `[kinds]`".into() } else { kinds.join(", ") };
+            self.note(&below("kind"), &format!("names no kind of nodes (hint: {hint})"));
+        }
         if action.weight == 0 && !action.is_final {
             self.note(
                 &below("weight"),
