@@ -99,10 +99,16 @@ pub(crate) fn push_table(text: &mut String, table: &[Row], color: bool) {
     }
 }
 
-/// Lines of at most `width` characters; a longer word gets a line of its own.
+/// Lines of at most `width` characters; a longer word gets a line of its own. A user may copy what stands in backticks, so that
+/// counts as one word.
 pub(crate) fn broken(text: &str, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
-    for word in text.split_whitespace() {
+    let (is_paired, mut is_code) = (text.matches('`').count().is_multiple_of(2), false);
+    let ends_word = |character: char| {
+        is_code ^= is_paired && character == '`';
+        character.is_whitespace() && !is_code
+    };
+    for word in text.split(ends_word).filter(|word| !word.is_empty()) {
         match lines.last_mut() {
             Some(last) if last.chars().count() + 1 + word.chars().count() <= width => {
                 *last += " ";
@@ -221,6 +227,12 @@ repeat: rafture run --workload register --faults kill --seed 7
         let summary = summary(&results, Screen::PLAIN);
         assert!(!summary.contains(['\u{1b}', '\u{202e}']), "{summary:?}");
         assert!(summary.contains(r"repeat: \u001b[2J\u202e"), "{summary}");
+    }
+
+    #[test]
+    fn a_line_is_not_broken_inside_of_backticks() {
+        assert_eq!(broken("add `a  # why` to  it", 8), ["add", "`a  # why`", "to it"]);
+        assert_eq!(broken("it`s a b c d", 8), ["it`s a b", "c d"]);
     }
 
     #[test]

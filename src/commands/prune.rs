@@ -6,10 +6,10 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 use rafture_checker::verdict::Verdict;
 use rafture_nemesis::clean;
+use rafture_reports::campaign::unlink_deleted_runs;
 use rafture_reports::store::{RunFolder, Store, UtcTime, disk_bytes};
 use serde_json::{Value, json};
 
-use crate::batch::campaign;
 use crate::duration::Span;
 use crate::error::{Error, require};
 
@@ -84,7 +84,7 @@ pub(crate) fn prune(arguments: &PruneArguments) -> Result<Verdict, Error> {
         let runs: Vec<RunFolder> = deleted.iter().map(|candidate| candidate.run.clone()).collect();
         store.delete_runs(&runs)?;
         rafture_nemesis::core_dumps::remove_unused();
-        store.names()?.iter().try_for_each(|name| campaign::forget_deleted_runs(&store, name))?;
+        unlink_deleted_runs(&store)?.iter().for_each(|night| crate::run::hand_over(&store, night));
     }
     print(arguments, &deleted, left);
     Ok(Verdict::Valid)

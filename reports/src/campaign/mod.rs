@@ -11,6 +11,7 @@
 //! | `names` | the signatures that can exist |
 //! | `groups`, `overview` | what each summary lists |
 //! | `text`, `terminal`, `page` | Markdown and JUnit; one screen; HTML |
+//! | `links` | the stored page, and the runs that it links to |
 
 pub mod circumstances;
 pub mod coverage;
@@ -18,6 +19,7 @@ mod entry;
 pub mod failures;
 mod features;
 mod groups;
+mod links;
 pub mod names;
 mod overview;
 mod page;
@@ -41,6 +43,7 @@ use failures::{Accepted, FailureGroup, Remembered, Shrunk};
 
 pub use entry::{Entry, Facts};
 pub use features::{Feature, Features, POWER_LOSS};
+pub use links::unlink_deleted_runs;
 
 /// The first screen of a page quotes this much of a reason.
 const REASON_CHARACTERS: usize = 240;

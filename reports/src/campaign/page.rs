@@ -1,8 +1,5 @@
 //! `night.html`: one night of a campaign as a self-contained page, with links to the reports of its runs.
 
-use std::collections::BTreeSet;
-use std::path::Path;
-
 use maud::{Markup, html};
 
 use super::circumstances::SharedError;
@@ -21,18 +18,6 @@ const LISTED_MAX: usize = 4;
 const NO_REPORT: &str = "Some reports are deleted. A night keeps only those of its first runs, and of the first runs with each failure. `rafture prune` deletes old ones.";
 
 impl Night {
-    /// Forgets the folders of the runs that this store no longer has, so that no link leads to them. Returns whether there were any.
-    pub fn forget_deleted_runs(&mut self, store: &Path) -> bool {
-        let is_deleted = |run: &mut String| !store.join(run).is_dir();
-        let deleted =
-            self.entries.iter_mut().filter_map(|entry| entry.run.take_if(is_deleted).map(|_| entry.cell));
-        let deleted = BTreeSet::from_iter(deleted);
-        for failure in &mut self.failures {
-            failure.compare.take_if(|_| failure.cells.first().is_some_and(|cell| deleted.contains(cell)));
-        }
-        !deleted.is_empty()
-    }
-
     /// The night as a page. `folder` returns the address of a run's folder, with its last slash.
     pub fn html(&self, folder: &dyn Fn(&str) -> String) -> String {
         let title = format!("{} · {} · {}", self.verdict, self.name, self.night);
@@ -182,7 +167,7 @@ fn card(number: usize, group: &Group<'_>, night: &Night, folder: &dyn Fn(&str) -
             }
             p.note {
                 @for entry in group.entries.iter().take(LISTED_MAX) {
-                    (name(entry, folder)) @if let Some(reason) = reason(entry) { ". " (prose(&reason)) } br;
+                    @if entry.run.is_some() { "Report: " } (name(entry, folder)) @if let Some(reason) = reason(entry) { ". " (prose(&reason)) } br;
                 }
                 @if count > LISTED_MAX { "and " (count - LISTED_MAX) " more" }
             }

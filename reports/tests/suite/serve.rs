@@ -265,7 +265,7 @@ fn a_run_that_was_deleted_meanwhile_is_not_found() {
     for path in ["", "report.html", "archive.tar.gz"] {
         assert_eq!(served.get(&format!("{page}{path}")).status, 404);
     }
-    assert!(served.get(page).text().contains("It may have been deleted"));
+    assert!(served.get(page).text().contains("may have deleted it"));
     assert_eq!(served.get("/live/register/20260724T091501-1/state").status, 404);
     let compare = served.get("/compare?run=register/20260724T091501-1&run=register/20260724T091500-0");
     assert_eq!(compare.status, 404);

@@ -59,7 +59,6 @@ use night_folder::{CANARY, NightFolder};
 use progress::Progress;
 
 pub(crate) use merge::MergeArguments;
-pub(crate) use night_folder::forget_deleted_runs;
 pub(super) use night_folder::night_of;
 pub use night_folder::runs_of_nights;
 

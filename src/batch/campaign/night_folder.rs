@@ -407,29 +407,9 @@ pub(super) fn write_summaries(path: &Path) -> Result<Night, Error> {
     add_comparisons(&mut stored, path.ancestors().nth(3).unwrap_or(path));
     write(&path.join("summary.md"), &stored.markdown())?;
     write(&path.join("junit.xml"), &stored.junit())?;
-    write_page(path, &stored)?;
+    stored.write_page(path)?;
     write_json(&path.join(SUMMARY), &stored)?;
     Ok(stored)
-}
-
-fn write_page(path: &Path, night: &Night) -> Result<(), Error> {
-    // The store is three folders above the folder of a night.
-    write(&path.join("night.html"), &night.html(&|run| format!("../../../{run}/")))
-}
-
-/// Writes the pages of the nights with this name again, if they link to runs that are deleted.
-pub(crate) fn forget_deleted_runs(store: &rafture_reports::Store, name: &str) -> Result<(), Error> {
-    let nights = store.path().join(name).join("nights");
-    for path in names(&nights).into_iter().map(|night| nights.join(night)) {
-        // A night of a later rafture keeps its page.
-        if let Ok(mut night) = migrate::File::Night.read::<Night>(&path.join(SUMMARY))
-            && night.forget_deleted_runs(store.path())
-        {
-            write_page(&path, &night)?;
-            crate::run::hand_over(store, &path);
-        }
-    }
-    Ok(())
 }
 
 /// Gives each failure its command `rafture compare`.

@@ -226,7 +226,9 @@ fn what_an_accepted_violation_had_outranked_shows_in_each_summary() {
             known.clone().with("faults", CheckResult::Inconclusive(Reason::new(kind, "no fault worked")));
         let stored = night(&[hindered, known.clone(), known], &["a"], is_exploring);
         assert_eq!(stored.verdict, if is_exploring { Verdict::Valid } else { kind.verdict() });
-        for text in [stored.terminal(), stored.markdown(), stored.junit(), stored.html(&str::to_owned)] {
+        for text in
+            [super::tests::unbroken(&stored), stored.markdown(), stored.junit(), stored.html(&str::to_owned)]
+        {
             assert!(text.contains("No fault worked") && text.contains(&kind.verdict().to_string()), "{text}");
         }
     }

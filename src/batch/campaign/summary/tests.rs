@@ -17,6 +17,11 @@ pub(super) fn stored(frame: Frame, entries: Vec<Entry>, before: Option<&Night>) 
     serde_json::from_str(&json!(of(frame, entries, before)).to_string()).expect("a night")
 }
 
+/// The summary for the terminal, without the breaks inside of its sentences.
+pub(super) fn unbroken(night: &Night) -> String {
+    night.terminal().lines().map(str::trim).collect::<Vec<_>>().join(" ")
+}
+
 /// A run without violations, as a search has it.
 fn entry(cell: usize, verdict: Verdict, label: &str) -> Entry {
     let run = Entry::broken(
@@ -268,7 +273,7 @@ fn a_failure_is_no_longer_seen_only_after_enough_passed_runs() {
         (&second, "5 of 5 runs before, and in 0 of 1 run since. 4 more runs must pass"),
         (&third, "no longer seen: crash/stale"),
     ] {
-        assert!(night.terminal().contains(expected), "{}", night.terminal());
+        assert!(unbroken(night).contains(expected), "{}", night.terminal());
     }
     assert!(!second.terminal().contains("no longer seen"));
 }
@@ -284,8 +289,22 @@ fn a_night_of_drawn_runs_needs_most_of_them_to_be_conclusive() {
 #[test]
 fn the_summary_of_a_night_with_one_failure_is_this() {
     let setup = Setup { is_exploring: true, ..Setup::default() };
-    let night = night(&["valid", "crash/no-term<panic: no term", "valid", "vacuous", "valid"], setup, None);
+    let night = night(&["valid", "crash/no-term<ENOSPC", "valid", "vacuous", "valid"], setup, None);
     let expected = "\
+nightly 20261126T020000: invalid
+  8 runs: 1 invalid, 1 vacuous, 3 valid.
+  No night has made a run yet.
+
+  1 × crash/no-term (rafture), new
+    n1 exited unexpectedly with exit code 1: ENOSPC.
+    repeat: rafture run
+    To accept it: `rafture campaign accept crash/no-term --reason TEXT`
+
+  what could not be tested
+    1 run proved nothing. It.
+
+  what to do now
+    Open the report of each failure, and repeat it. Then fix it, or accept it with a reason.
 ";
     assert_eq!(night.terminal(), expected);
 }
