@@ -7,11 +7,13 @@ use super::Night;
 use crate::migrate::File;
 use crate::store::{Store, StoreError, replace, subfolders};
 
+const PAGE: &str = "night.html";
+
 impl Night {
     /// Writes `night.html` into the folder of the night.
     pub fn write_page(&self, folder: &Path) -> Result<(), StoreError> {
         // The store is three folders above the folder of a night.
-        let (path, page) = (folder.join("night.html"), self.html(&|run| format!("../../../{run}/")));
+        let (path, page) = (folder.join(PAGE), self.html(&|run| format!("../../../{run}/")));
         replace(&path, page.as_bytes()).map_err(|source| StoreError::Write(path, source))
     }
 
@@ -33,8 +35,9 @@ pub fn unlink_deleted_runs(store: &Store) -> Result<Vec<PathBuf>, StoreError> {
     let mut changed = Vec::new();
     for nights in store.names()?.iter().map(|name| store.path().join(name).join("nights")) {
         for folder in subfolders(&nights).into_iter().flatten().map(|night| nights.join(night)) {
-            // A night of a later rafture keeps its page.
-            if let Ok(mut night) = File::Night.read::<Night>(&folder.join("summary.json"))
+            // The cache of a CI job has only the summary of an earlier night. A night of a later rafture keeps its page.
+            if folder.join(PAGE).is_file()
+                && let Ok(mut night) = File::Night.read::<Night>(&folder.join("summary.json"))
                 && night.forget_deleted_runs(store.path())
             {
                 night.write_page(&folder)?;

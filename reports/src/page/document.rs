@@ -66,7 +66,7 @@ pub fn command(id: &str, command: &str) -> Markup {
 pub(crate) fn folder_of_command(system: &str, run: Option<&str>) -> Markup {
     html! { @if let Some((name, _)) = system.rsplit_once(".toml") {
         p.note {
-            "Run it in the folder that has " code { (name) ".toml" } "."
+            @if name.starts_with('/') { "It needs " } @else { "Run it in the folder that has " } code { (name) ".toml" } "."
             @if let Some(run) = run { " The run has kept " a href={ (run) "description.toml" } { "a copy of that description" } "." }
         }
     } }

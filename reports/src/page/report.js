@@ -1,4 +1,4 @@
-// Parts of all pages: buttons that copy a command, and the steps of the orders that a counterexample shows.
+// Parts of all pages: buttons that copy a command, filters, and the steps of the orders that a counterexample shows.
 {
   for (const button of document.querySelectorAll("button[data-copy]")) {
     if (!navigator.clipboard) continue;
@@ -9,6 +9,8 @@
       setTimeout(() => { button.textContent = "Copy"; }, 1500);
     });
   }
+  // After Back, Chromium shows the page as it was left: with the later choice above the earlier list.
+  addEventListener("pageshow", () => document.querySelector("form.filters")?.reset());
   // The drawing shows one order at a time. Pointing at a step of the list highlights it in the drawing.
   const orders = [...document.querySelectorAll(".order")];
   const chooseOrder = (number) => {

@@ -30,7 +30,7 @@ pub const STYLE: &str = include_str!("report.css");
 pub const SCRIPT: &str = include_str!("report.js");
 
 const FIRST_STEP: &str =
-    "This says nothing about your system yet. Remove the cause above, and repeat the run.";
+    "This run gives no verdict on your system. Remove the cause above, and repeat the run.";
 
 pub(crate) struct ReportPage<'a> {
     pub(crate) run: &'a RunView<'a>,

@@ -44,7 +44,7 @@ pub(super) async fn page(State(server): Shared, Query(query): Parameters) -> Res
             }
             (pages(&query, number, listing.total()))
         };
-        Ok(frame::page("Runs", "/", &content))
+        Ok(frame::with_script("Runs", "/", &content, Some(frame::SCRIPT_ADDRESS)))
     })
     .await
 }

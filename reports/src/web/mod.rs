@@ -1,6 +1,6 @@
 //! `rafture serve`: the store in a browser.
 //!
-//! The server only reads, and only files inside the store. The one file that it writes is the index. JavaScript copies commands,
+//! The server only reads, and only files inside the store. The one file that it writes is the index. JavaScript copies commands, resets filters,
 //! and makes the live page request its content again every second.
 //!
 //! `guard` decides which requests are allowed, and `frame` is common to all pages. The pages are `list`, `run_page`, `files`,
