@@ -171,7 +171,7 @@ mod tests {
         let sentence = format!("n1 did not start: {}", "the port is in use; ".repeat(9));
         let title = "register · 3 nodes · kill".into();
         let mut run = Entry { verdict, ..Entry::broken(0, title, "mine.toml", sentence, String::new(), 5.0) };
-        run.facts.violations = crashes.iter().map(|name| Violation::new(Kind::Crash, *name, "")).collect();
+        run.facts.violations = crashes.iter().map(|name| Violation::new(Kind::Crash, name, "")).collect();
         run
     }
 
