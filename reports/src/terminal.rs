@@ -43,11 +43,7 @@ pub fn summary(results: &Results, screen: Screen) -> String {
         line(&mut text, "");
     }
     let resolution = figures::recovery_resolution(&times);
-    let is_violation = |reason: &&str| {
-        results.verdict == Verdict::Invalid && results.reasons.iter().any(|one| one == reason)
-    };
-    let (violations, remarks): (Vec<_>, Vec<_>) =
-        wording::further_reasons(results).into_iter().partition(is_violation);
+    let (violations, remarks) = wording::further_violations_and_remarks(results);
     let notes = remarks
         .into_iter()
         .chain(resolution.as_deref())

@@ -56,6 +56,14 @@ pub(crate) fn further_reasons(results: &Results) -> Vec<&str> {
     reasons
 }
 
+/// The [`further_reasons`] that are violations, and the others.
+pub(crate) fn further_violations_and_remarks(results: &Results) -> (Vec<&str>, Vec<&str>) {
+    let is_violation = |reason: &&str| {
+        results.verdict == Verdict::Invalid && results.reasons.iter().any(|one| one == reason)
+    };
+    further_reasons(results).into_iter().partition(is_violation)
+}
+
 fn valid_sentence(results: &Results) -> String {
     let ok: u64 = results.operations.values().map(|count| count.ok).sum();
     let proven: u64 = results.faults.values().map(|count| count.proven).sum();

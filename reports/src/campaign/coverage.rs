@@ -185,7 +185,7 @@ impl Coverage {
         let shares: [(&str, Vec<u64>); 4] = [
             ("situations", self.situations.values().map(|visits| visits.is_reached().into()).collect()),
             ("kinds of faults", self.faults.values().map(|met| met.values().sum()).collect()),
-            ("settings", self.settings.values().copied().collect()),
+            ("sizes, workloads and options", self.settings.values().copied().collect()),
             ("known crash points", self.crash_points.values().flat_map(BTreeMap::values).copied().collect()),
         ];
         let shares = shares.iter().filter(|(_, counts)| !counts.is_empty()).map(|(name, counts)| {

@@ -3,7 +3,7 @@
 use rafture_checker::verdict::Verdict;
 
 use super::failures::Status;
-use super::{Night, brief};
+use super::{Night, Untested, brief};
 use crate::wording::{capitalized, counted};
 
 pub(super) const UNTESTED: &str = "What could not be tested";
@@ -26,10 +26,17 @@ impl Night {
         }
     }
 
+    /// What the night could not test. If its set-up is broken, the lesser points follow from that, and their advice would mislead.
+    fn open_gaps(&self) -> impl Iterator<Item = &Untested> {
+        let is_cause = |one: &Untested| one.verdict == Verdict::Harness;
+        let is_broken = self.verdict == Verdict::Harness && self.untested.iter().any(is_cause);
+        self.untested.iter().filter(move |one| !is_broken || is_cause(one))
+    }
+
     /// One sentence for each thing that the night could not test. With `shows_groups`, the reader has just seen each group of runs.
     pub(super) fn about_untested(&self, shows_groups: bool) -> Vec<String> {
         let missed = self.canaries.iter().filter(|canary| !canary.is_found).map(super::text::canary_sentence);
-        let mut all = Vec::from_iter(missed.chain(self.untested.iter().map(|one| one.sentence.clone())));
+        let mut all = Vec::from_iter(missed.chain(self.open_gaps().map(|one| one.sentence.clone())));
         all.extend(self.setup.is_unfinished.then(|| "The night has not made all of its runs.".into()));
         let mut groups = self.groups();
         // Several points can rest on one group of runs. Only the first place has its reason.
@@ -100,15 +107,12 @@ impl Night {
         {
             all.push(match self.groups().iter().all(|group| group.is_failure) {
                 true => "If the night was too short for its runs, give it a longer `--time-budget`.",
-                false if verdict == Verdict::Harness => "Repeat the first run that proved nothing, and read its logs. `rafture doctor SYSTEM` tests the set-up step by step.",
+                false if verdict == Verdict::Harness => "Repeat the first run that proved nothing, and read its logs. For a description, `rafture doctor` shows which part does not work.",
                 false => "Read the reports of the runs that proved nothing. The first of each cause has kept its logs.",
             });
         }
-        let of_untested = self
-            .untested
-            .iter()
-            .filter(|one| !one.advice.is_empty())
-            .map(|one| (&*one.advice, &*one.command));
+        let of_untested =
+            self.open_gaps().filter(|one| !one.advice.is_empty()).map(|one| (&*one.advice, &*one.command));
         all.into_iter().map(|advice| (advice, "")).chain(of_untested).collect()
     }
 }

@@ -99,7 +99,7 @@ pub(super) fn untested(situations: &BTreeMap<String, Visits>, runs: &[Entry]) ->
     let mut names = Vec::from_iter(open.iter().take(NAMED_MAX).map(|(name, _)| format!("`{name}`")));
     names.extend((open.len() > NAMED_MAX).then(|| format!("and {} more", open.len() - NAMED_MAX)));
     let sentence = format!(
-        "No night has reached {} of the {}: {}.",
+        "Not reached in any night so far: {} of the {} ({}).",
         open.len(),
         counted(situations.len() as u64, "situation"),
         names.join(", ")
@@ -155,7 +155,7 @@ mod tests {
             ]
         );
         let gap = untested(&all, &[]).expect("two are open");
-        assert_eq!(gap.sentence, "No night has reached 2 of the 4 situations: `c`, `d`.");
+        assert_eq!(gap.sentence, "Not reached in any night so far: 2 of the 4 situations (`c`, `d`).");
     }
 
     #[test]

@@ -4,8 +4,8 @@
 
 use super::failures::Status;
 use super::groups::Group;
-use super::overview::{ADVICE, LINES, UNTESTED};
-use super::text::{consequences, figures, overload_note, sentence};
+use super::overview::{ADVICE, CONSEQUENCES, LINES, UNTESTED};
+use super::text::{figures, overload_note, sentence};
 use super::{Night, brief};
 use crate::terminal::{WIDTH_MAX, broken, push_table};
 use crate::text_drawing::plain;
@@ -131,8 +131,13 @@ fn of_group(group: &Group<'_>, rank: Rank) -> Vec<Part> {
     ];
     parts.extend(group.notes.iter().map(|note| Part::new(Rank::Background, wrapped(4, note))));
     parts.extend(group.steps.iter().map(|step| Part::new(rank.max(Rank::Step), exact(4, step))));
-    let later = String::from_iter(consequences(group).iter().map(|line| wrapped(4, line)));
-    parts.push(Part::new(Rank::Story, later));
+    parts.extend(group.consequences.first().map(|_| Part::new(rank.max(Rank::Step), exact(4, CONSEQUENCES))));
+    for later in &group.consequences {
+        let title = format!("{} × {}", later.entries.len(), later.title);
+        parts.push(Part::new(rank.max(Rank::Step), exact(6, &title)));
+        let details = [brief(later.sentence)].into_iter().chain(later.all_notes().cloned());
+        parts.push(Part::new(Rank::Background, details.map(|line| wrapped(8, &line)).collect()));
+    }
     parts.retain(|part| !part.text.is_empty());
     parts
 }

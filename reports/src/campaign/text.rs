@@ -138,7 +138,7 @@ impl Night {
 }
 
 /// The failures below a cause, each with its sentence and its notes.
-pub(super) fn consequences(group: &Group<'_>) -> Vec<String> {
+fn consequences(group: &Group<'_>) -> Vec<String> {
     let lines = group.consequences.iter().flat_map(|later| {
         let head = format!("{} × {}: {}", later.entries.len(), later.title, brief(later.sentence));
         [head].into_iter().chain(later.all_notes().cloned())

@@ -85,7 +85,7 @@ pub(crate) fn report_html(page: &ReportPage<'_>) -> String {
 }
 
 fn verdict(results: &Results, times: &RecoveryTimes) -> Markup {
-    let further = wording::further_reasons(results);
+    let (violations, further) = wording::further_violations_and_remarks(results);
     // A user can give these labels too, and then no such folder exists.
     let is_of_night =
         results.labels.get("campaign") == Some(&results.name) && results.labels.contains_key("cell");
@@ -98,10 +98,14 @@ fn verdict(results: &Results, times: &RecoveryTimes) -> Markup {
             }
             h1 { (capitalized(&results.verdict.to_string())) " " span { (wording::verdict_meaning(results.verdict)) } }
             p.why { (prose(&wording::ended(&wording::verdict_sentence(results)))) }
-            @if results.verdict == Verdict::Harness { p { (prose(&format!("{FIRST_STEP} `rafture doctor {}` tests the set-up step by step.", results.system))) } }
+            @if results.verdict == Verdict::Harness { p {
+                (FIRST_STEP)
+                @if results.system.ends_with(".toml") { " " code { "rafture doctor " (results.system) } " tests the set-up step by step." }
+            } }
             @if let Some((checker, _)) = results.failures().first() {
                 (evidence::background(results.answer.as_deref(), (!results.is_own(checker)).then(|| results.consistency())))
             }
+            @for violation in violations { p.why { b { "Also: " } (prose(&wording::ended(violation))) } }
             @if let Some(headline) = figures::recovery_headline(times).filter(|_| results.failures().is_empty()) { p { (headline) } }
             @if !further.is_empty() {
                 ul { @for reason in further { li { (prose(reason)) } } }

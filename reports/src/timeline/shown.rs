@@ -114,7 +114,7 @@ impl Timeline {
         let columns = [
             Some(Text("node")),
             has_statuses.then_some(Text("last status")),
-            has_answers.then_some(Text("nearest other answer for that key")),
+            has_answers.then_some(Text("its answer for that key, nearest in time")),
         ];
         html! {
             div.story {

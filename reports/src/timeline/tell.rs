@@ -128,7 +128,7 @@ fn tell(
         Kind::Liveness => {
             (from_ns, format!("`{}` begins, and lasts until {}", one.signature(), seconds(until_ns)))
         }
-        _ => (until_ns, format!("`{}` shows", one.signature())),
+        _ => (until_ns, format!("`{}` becomes visible", one.signature())),
     };
     timeline.events.push(Event { time_ns, source: Source::Violation, node: one.node.clone(), text });
     timeline.events.order_by_key(|event| event.time_ns);
@@ -370,7 +370,7 @@ At 2.000 s, n4 had been partitioned for 1.00 s, and n4 was leader of term 3
   1.000 s  n4  `partition:isolate@leader` until 4.000 s: n4
   2.000 s  n4  reports leader, term 3, commit 10
   2.100 s  n4  logs: SEVERE cannot delete <b>entry</b> 10
-  3.000 s  n4  `rule/durable` shows
+  3.000 s  n4  `rule/durable` becomes visible
 logged 1 time until then, first by n4: SEVERE cannot delete <b>entry</b> 10";
         assert_eq!(timeline.lines().join("\n"), expected);
         let page = timeline.html().into_string();

@@ -86,10 +86,12 @@ pub(super) fn reach(evidence: &Evidence) -> Option<Check> {
         }
     }
     if gaps.late + gaps.left_out > 0 {
+        let left_out = (gaps.left_out > 0)
+            .then(|| format!(" or in a long outage; the load left out {} of them", gaps.left_out));
         remarks.push(format!(
-            "{} could not start on time, because all clients were busy, and the load left out {} for that or in a long outage (hint: a lower --rate, or a higher --concurrency)",
+            "{} could not start on time, because all clients were busy{} (hint: a lower --rate, or a higher --concurrency)",
             counted(gaps.late + gaps.left_out, "operation"),
-            counted(gaps.left_out, "operation")
+            left_out.unwrap_or_default()
         ));
     }
     if gaps.unfinished > 0 {

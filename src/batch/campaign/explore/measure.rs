@@ -160,7 +160,7 @@ impl Explorer<'_> {
                 name: "the system works without faults".into(),
                 sentence: "The system does not work without faults, so the night has ended at once.".into(),
                 advice:
-                    "Make this run pass. For a description, `rafture doctor` shows which part does not work."
+                    "Make the run without faults pass. For a description, `rafture doctor` shows which part does not work."
                         .into(),
                 command: first.stored.command.clone(),
                 verdict: Verdict::Harness,

@@ -330,6 +330,7 @@ fn a_summary_fits_one_screen_however_much_the_night_has_to_say() {
 #[test]
 fn a_night_that_did_not_work_has_its_reason_once_and_its_page_begins_with_what_to_do() {
     let mut setup = Setup { is_exploring: true, ..Setup::default() };
+    setup.untested.push(Untested::new("more", Verdict::Valid, "More is open.".into(), "Wait longer."));
     setup.possible.faults.extend(["kill", "pause"].map(|kind| (kind.to_owned(), Default::default())));
     let mut entries = Vec::from_iter((0..4).map(|cell| entry(cell, Verdict::Harness, "port")));
     for (run, fault) in entries.iter_mut().zip(["kill", "kill", "pause", "pause"]) {
@@ -344,7 +345,7 @@ fn a_night_that_did_not_work_has_its_reason_once_and_its_page_begins_with_what_t
     );
     let places =
         ["What to do now", "What failed", "port is in use"].map(|words| page.find(words).expect(words));
-    assert!(places.is_sorted(), "{page}");
+    assert!(places.is_sorted() && !page.contains("Wait longer"), "{page}");
 }
 
 #[test]
