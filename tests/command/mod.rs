@@ -49,10 +49,15 @@ impl Ended {
         self
     }
 
+    /// Whether the standard output has this text. A summary may break its line at any space.
+    pub(crate) fn says(&self, text: &str) -> bool {
+        self.out.contains(text) || Vec::from_iter(self.out.lines().map(str::trim)).join(" ").contains(text)
+    }
+
     /// The text may be in either stream.
     #[track_caller]
     pub(crate) fn assert_says(&self, code: i32, text: &str) {
-        let has_text = self.out.contains(text) || self.err.contains(text);
+        let has_text = self.says(text) || self.err.contains(text);
         assert!(self.code == code && has_text, "not {code} and `{text}`, but {self}");
     }
 

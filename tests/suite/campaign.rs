@@ -183,7 +183,7 @@ fn shards_are_merged_into_one_night() {
         (campaign.join("shard2/night/nights/tonight/canaries.json"), campaign.join("aside"));
     fs::rename(&answer, &aside).expect("a file");
     let lacking = campaign.end("campaign merge shard1 shard2 --store lacking");
-    assert!(lacking.code == 3 && lacking.out.contains("lack it: 2/2"), "{}", lacking.out);
+    assert!(lacking.code == 3 && lacking.says("lack it: 2/2"), "{}", lacking.out);
     fs::rename(&aside, &answer).expect("a file");
     campaign.end("campaign merge shard2 --store lacking").with_code(0);
 }
@@ -211,15 +211,9 @@ fn a_campaign_stops_after_too_many_failures() {
 #[test]
 fn each_combination_gets_a_run_before_any_gets_its_second() {
     let file = "name = \"night\"\njobs = 1\n[matrix]\nadaptor = [\"rafture\"]\nnodes = [3, 5]\nseeds = 2\n[run]\nseeds = 5\n";
-    let campaign = campaign(file);
-    let night = campaign.end("campaign night.toml --json --night first").json();
-    let ended = |title: &str| {
-        let mut entries = night["night"]["entries"].as_array().expect("entries").iter();
-        let entry = entries.find(|entry| entry["title"].as_str().is_some_and(|own| own.contains(title)));
-        let file = format!("runs/night/nights/first/cells/{}.json", entry.expect(title)["cell"]);
-        campaign.join(file).metadata().and_then(|file| file.modified()).expect("its result")
-    };
-    assert!(["3 · run 1", "5 · run 1", "3 · run 2", "5 · run 2"].map(ended).is_sorted(), "{night}");
+    let ended = campaign(file).end("campaign night.toml --json");
+    let place = |title: &str| ended.err.find(title).unwrap_or_else(|| panic!("{title}: {ended}"));
+    assert!(["3 · run 1", "5 · run 1", "3 · run 2", "5 · run 2"].map(place).is_sorted(), "{ended}");
 }
 
 /// One short run of one node.

@@ -126,6 +126,8 @@ fn a_night_of_one_minute_finds_each_mistake_and_accuses_no_twin() {
     for (mistake, signature) in MISTAKES {
         let night = "campaign --system store.toml --time-budget 1m --stop-after 1";
         server(mistake).end(night).assert_says(1, signature);
-        server(&format!("{mistake}=0")).end(night).assert_says(0, "Crash images had");
+        let twin = server(&format!("{mistake}=0"));
+        twin.end(&format!("{night} --night twin")).with_code(0);
+        assert!(twin.read("runs/store/nights/twin/summary.md").contains("Crash images had"), "{mistake}");
     }
 }

@@ -121,7 +121,7 @@ fn the_doctor_names_a_starved_machine_but_does_not_excuse_nodes_that_spin() {
     "#;
     let said = || {
         let ended = doctor(SPINS)?;
-        assert!(ended.code == 4 && ended.out.contains("first of them, `start`"), "{ended}");
+        assert!(ended.code == 4 && ended.says("first of them, `start`"), "{ended}");
         Some(ended.out)
     };
     reserve(Load::Alone);
@@ -146,7 +146,7 @@ fn a_start_that_has_worked_before_must_work_again() {
         let before = second();
         wait_for("the next second", || (second() > before).then_some(()));
         let ended = server.end(&format!("campaign night.toml --time-budget {budget} --stop-after 1"));
-        assert!(ended.code == code && ended.out.contains(part), "{bugs}: {ended}");
+        assert!(ended.code == code && ended.says(part), "{bugs}: {ended}");
     };
     next("start-panic", "1m", 4, "no first entry");
     let logs = fs::read_to_string(server.join("runs/n/latest/nodes/n1/stderr.log"));

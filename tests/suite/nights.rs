@@ -157,7 +157,7 @@ fn a_night_leaves_out_a_fault_that_the_system_lacks() {
     reserve(Load::Alone);
     // No trial starts after the budget, so the budget must outlast the first run with the fault.
     let ended = folder.end("campaign night.toml --time-budget 45s --night a");
-    assert!(ended.out.contains("do not work with this program: `transfer`"), "{ended}");
+    assert!(ended.says("do not work with this program: `transfer`"), "{ended}");
     assert_ne!(ended.code, 1, "{ended}");
 }
 
@@ -168,8 +168,8 @@ fn a_night_keeps_the_history_that_its_checker_could_not_decide() {
     let file = "name = 'n'\nexplore = true\n[run]\nnodes = 1\nrate = 200\nworkload = 'append'\ncheck-time-limit = '0s'\n";
     folder.write("night.toml", file);
     let night = folder.end("campaign night.toml --time-budget 1s");
-    assert!(night.out.contains("1 run: 1 unknown"), "{night}");
-    assert!(night.out.contains("canary gave no answer"), "{}", night.out);
+    assert!(night.says("1 run: 1 unknown"), "{night}");
+    assert!(night.says("canary gave no answer"), "{}", night.out);
     folder.end("check runs/n/latest/history.jsonl").with_code(0);
 }
 

@@ -13,7 +13,7 @@ use crate::wording::capitalized;
 
 /// The lines of a screen, without the one that names the page.
 const LINES_MAX: usize = 29;
-/// Further failures have only their titles.
+/// Of further failures, only the titles are certain to be shown.
 const EXPLAINED_MAX: usize = 4;
 
 /// The most important rank comes first.
@@ -23,6 +23,8 @@ enum Rank {
     Verdict,
     Step,
     Story,
+    /// A further thing that was not tested, or its advice.
+    Gap,
     Background,
 }
 
@@ -75,7 +77,7 @@ impl Night {
             self.about_lines().iter().map(|line| Part::new(Rank::Step, wrapped(4, line)).below(LINES)),
         );
         // The worst point comes first in both lists.
-        let rank = |number| if number == 0 { Rank::Verdict } else { Rank::Step };
+        let rank = |number| if number == 0 { Rank::Verdict } else { Rank::Gap };
         for (number, line) in self.about_untested(shows_all).iter().enumerate() {
             parts.push(Part::new(rank(number), wrapped(4, line)).below(UNTESTED));
         }

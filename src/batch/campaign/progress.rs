@@ -1,6 +1,7 @@
 //! What a night shows while it works: a tally of its runs, and a line for each run that has something new.
 //!
 //! On a terminal, the tally is one line that changes. A log gets it at a steady pace, however short or long the runs are.
+//! A log also gets a line for each run that a campaign file lists.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
@@ -20,8 +21,10 @@ use crate::console::StatusLine;
 use crate::duration::Span;
 use crate::workers::NO_PANIC;
 
-/// With the time of the night before it, a line has at most 100 characters.
-const CHARACTERS_MAX: usize = 91;
+/// The characters of a line,
+const WIDTH: usize = 100;
+/// and those that the time or the number before it leaves.
+const CHARACTERS_MAX: usize = 90;
 /// How often the line on a terminal changes.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(250);
 /// A log gets the tally once in this time,
@@ -77,8 +80,14 @@ impl Progress {
     }
 
     pub(super) fn add(&self, run: &Entry, accepted: &[Accepted]) {
-        if self.tally.lock().expect(NO_PANIC).add(run) {
-            tracing::info!("{}", timed(self.began.elapsed(), &news(run, accepted)));
+        let mut tally = self.tally.lock().expect(NO_PANIC);
+        let is_news = tally.add(run);
+        match tally.total.filter(|_| !self.is_terminal) {
+            Some(total) => {
+                tracing::info!("{}", after(&format!("{}/{total} ", tally.made()), &news(run, accepted)))
+            }
+            None if is_news => tracing::info!("{}", timed(self.began.elapsed(), &news(run, accepted))),
+            None => {}
         }
     }
 
@@ -111,8 +120,12 @@ impl Tally {
         self.causes.len() > before
     }
 
+    fn made(&self) -> u64 {
+        self.verdicts.values().sum()
+    }
+
     fn line(&self, spent: Duration) -> String {
-        let made = self.verdicts.values().sum();
+        let made = self.made();
         let runs = match self.total {
             Some(total) => format!("{made} of {}", counted(total as u64, "run")),
             None => counted(made, "run"),
@@ -140,25 +153,31 @@ fn signatures(run: &Entry) -> Vec<String> {
     run.facts.violations.iter().filter(|one| one.excuse.is_none()).map(Violation::signature).collect()
 }
 
-/// The lines about a run that is not valid. A reason that does not fit gets a line of its own.
+/// The lines about a run. A reason that does not fit gets a line of its own.
 fn news(run: &Entry, accepted: &[Accepted]) -> Vec<String> {
     let Entry { verdict, title, label, sentence, .. } = run;
     // A label groups runs, so it has lost the numbers of its sentence.
     let other = if is_conclusive(*verdict) { label } else { sentence };
     let why = signatures(run).into_iter().reduce(|all, next| format!("{all}, {next}"));
     let (head, why) = (format!("{verdict} {title}"), why.unwrap_or_else(|| other.clone()));
-    let whole = format!("{head}: {why}");
-    let mut lines = if whole.chars().count() <= CHARACTERS_MAX { vec![whole] } else { vec![head, why] };
+    let whole = if *verdict == Verdict::Valid { head.clone() } else { format!("{head}: {why}") };
+    let mut lines =
+        if whole == head || whole.chars().count() <= CHARACTERS_MAX { vec![whole] } else { vec![head, why] };
     let rest = Triaged::alone(run, accepted).verdict();
     lines.extend((rest != *verdict).then(|| format!("{rest} without what is accepted")));
     lines
 }
 
-/// The summary has the whole text of a line that is cut here.
 fn timed(spent: Duration, lines: &[String]) -> String {
+    after(&format!("{:5} s  ", spent.as_secs()), lines)
+}
+
+/// The summary has the whole text of a line that is cut here.
+fn after(start: &str, lines: &[String]) -> String {
+    let margin = start.len();
     let lines =
-        Vec::from_iter(lines.iter().map(|line| shortened(&plain(line), CHARACTERS_MAX - 1).into_owned()));
-    format!("{:5} s  {}", spent.as_secs(), lines.join("\n         "))
+        Vec::from_iter(lines.iter().map(|line| shortened(&plain(line), WIDTH - margin - 1).into_owned()));
+    format!("{start}{}", lines.join(&format!("\n{:margin$}", "")))
 }
 
 #[cfg(test)]
