@@ -32,14 +32,21 @@ check_python() {
     done
 }
 
+go_modules=(adaptors/*/go.mod reproducers/*/go.mod tests/*/go.mod workloads/src/systems/package/marks/go.mod)
+
+# `check_go` gets only idle CPU time, and then a TLS handshake can exceed its time limit. So its downloads happen here.
+install_for_go() {
+    CGO_ENABLED=0 GOBIN=$PWD/target/go-tools go install honnef.co/go/tools/cmd/staticcheck@v0.8.2
+    for module in "${go_modules[@]}"; do CGO_ENABLED=0 go -C "$(dirname "$module")" list -deps -test ./... >/dev/null; done
+}
+
 # Checks each Go module, and the templates as `rafture init` writes them.
 check_go() (
     export CGO_ENABLED=0 GOBIN=$PWD/target/go-tools
-    go install honnef.co/go/tools/cmd/staticcheck@v0.8.2
     rm -rf target/go-template target/go-kit
     target/debug/rafture init --client go target/go-kit
     target/debug/rafture init --adaptor go target/go-template
-    for module in adaptors/*/go.mod reproducers/*/go.mod tests/*/go.mod workloads/src/systems/package/marks/go.mod target/go-{template,kit}/go.mod; do
+    for module in "${go_modules[@]}" target/go-{template,kit}/go.mod; do
         (cd "$(dirname "$module")" && ! gofmt -l . | grep . && go vet ./... && "$GOBIN/staticcheck" ./...)
     done
 )
