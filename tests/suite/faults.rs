@@ -109,10 +109,10 @@ fn followers_lose_synced_data(system: &str) {
 }
 
 /// A follower reads other data than it has written. It can detect that and end, or continue with the data that it has. Nodes of
-/// etcd can crash as above.
+/// etcd can crash as above. The leader must stay here too: two followers that have lost data cannot elect another one.
 fn followers_read_wrong_data(system: &str) {
     for fault in ["bit-flip@follower", "lost-write@follower", "misdirected-write@follower"] {
-        run_risky(system, fault, "");
+        run_risky(system, fault, "--election-timeout 1s..2s");
     }
 }
 
