@@ -84,7 +84,7 @@ impl Progress {
         let is_news = tally.add(run);
         match tally.total.filter(|_| !self.is_terminal) {
             Some(total) => {
-                tracing::info!("{}", after(&format!("{}/{total} ", tally.made()), &news(run, accepted)))
+                tracing::info!("{}", after(&format!("{}/{total} ", tally.made()), &news(run, accepted)));
             }
             None if is_news => tracing::info!("{}", timed(self.began.elapsed(), &news(run, accepted))),
             None => {}
