@@ -236,7 +236,12 @@ fn print_summary(folder: &Path, mut stored: Night) {
     let entries = stored.entries.iter_mut().map(|entry| &mut entry.command);
     let canaries = stored.canaries.iter_mut().map(|canary| &mut canary.command);
     let failures = stored.failures.iter_mut().map(|failure| &mut failure.command);
-    entries.chain(canaries).chain(failures).for_each(|command| *command = as_started(command));
+    let untested = stored.untested.iter_mut().map(|untested| &mut untested.command);
+    entries
+        .chain(canaries)
+        .chain(failures)
+        .chain(untested)
+        .for_each(|command| *command = as_started(command));
     println!("page: {}", folder.join("night.html").display());
     if stored.line_coverage.is_some() {
         println!("coverage: {}", folder.join(rafture_reports::line_coverage::PAGE).display());
