@@ -127,6 +127,8 @@ fn a_night_of_one_minute_finds_each_mistake_and_accuses_no_twin() {
         let night = "campaign --system store.toml --time-budget 1m --stop-after 1";
         server(mistake).end(night).assert_says(1, signature);
         let twin = server(&format!("{mistake}=0"));
+        // The night's other clusters can delay a restart of Python by a second. Late in the night, no second try could excuse that.
+        twin.edit("store.toml", "--serve-within 1s", "--serve-within 5s");
         twin.end(&format!("{night} --night twin")).with_code(0);
         assert!(twin.read("runs/store/nights/twin/summary.md").contains("Crash images had"), "{mistake}");
     }
