@@ -200,18 +200,20 @@ fn joined<'w>(words: impl Iterator<Item = &'w str>) -> String {
 mod tests {
     use super::*;
 
+    const MANUAL: &str = include_str!("../../../benches/planted-bugs.md");
+    const RECORD: &str = include_str!("../../../docs/track-record.md");
+
     /// The store behind the manual is not in the repository. So the results are read from its table, and all counts must follow.
     #[test]
     fn the_manual_has_a_row_for_each_bug_and_its_counts_follow_from_the_rows() {
-        let manual = include_str!("../../../benches/planted-bugs.md");
-        let missed = manual.lines().find(|line| line.starts_with("`general` missed")).expect("a list");
+        let missed = MANUAL.lines().find(|line| line.starts_with("`general` missed")).expect("a list");
         let methods = [("outside", 3, 2), ("bare", 3, 2), ("general", 5, 1)];
         for (column, (method, tier_max, seeds)) in methods.into_iter().enumerate() {
             let finds = |defect: &Defect| {
                 if method == "general" {
                     return usize::from(!missed.contains(&format!("`{defect}`")));
                 }
-                let row = manual.split_once(&format!("\n| `{defect}` |")).expect(defect.id).1;
+                let row = MANUAL.split_once(&format!("\n| `{defect}` |")).expect(defect.id).1;
                 match row.split('|').nth(column).expect("a cell").trim() {
                     "" => panic!("{defect} was not searched with {method}"),
                     "–" => 0,
@@ -224,12 +226,20 @@ mod tests {
             let (bugs, found) = (finds.len(), finds.iter().filter(|&&count| count > 0).count());
             let searches = format!("{} of {}", finds.iter().sum::<usize>(), bugs * seeds);
             let summary = format!("| `{method}` | **{found} of {bugs}** | {searches} |");
-            assert!(manual.contains(&summary), "{summary}");
+            assert!(MANUAL.contains(&summary), "{summary}");
             let claim = format!("**{found} of the {bugs}**");
-            let (record, readme) =
-                (include_str!("../../../docs/track-record.md"), include_str!("../../../README.md"));
-            assert!(method == "general" || record.contains(&claim), "{claim}");
-            assert!(method != "outside" || readme.contains(&claim), "{claim}");
+            assert!(method == "general" || RECORD.contains(&claim), "{claim}");
+        }
+    }
+
+    #[test]
+    fn the_count_for_nights_follows_from_the_list_of_their_misses() {
+        let missed = MANUAL.lines().find(|line| line.starts_with("The nights missed")).expect("a list");
+        let searched = || Defect::ALL.iter().filter(|defect| defect.tier <= 3);
+        let found = searched().filter(|defect| !missed.contains(&format!("`{defect}`"))).count();
+        let claim = format!("**{found} of the {}**", searched().count());
+        for page in [MANUAL, RECORD, include_str!("../../../README.md")] {
+            assert!(page.contains(&claim), "{claim}");
         }
     }
 }
