@@ -283,8 +283,9 @@ fn a_planted_bug_is_found_and_explained() {
     let history = run.file("history.jsonl");
     let last: Value = serde_json::from_str(history.lines().last().expect("events")).expect("an event");
     let ended = last["time"].as_u64().expect("a time") as f64 / 1e9;
-    // It takes less than a second. The rest is for the wait for a CPU, beside other tests.
-    assert!(found <= ended && ended < found + 2.0, "found at {found} s, ended at {ended} s");
+    // The results round the time to a millisecond, and the run can end sooner than that after the find.
+    // The end takes less than a second. The rest is for the wait for a CPU, beside other tests.
+    assert!((found - 0.001..found + 2.0).contains(&ended), "found at {found} s, ended at {ended} s");
     let failure = &linearizability["failure"];
     let operations = failure["operations"].as_array().expect("evidence");
     assert!((1..=10).contains(&operations.len()), "{failure:#}");
