@@ -133,10 +133,10 @@ fn of_group(group: &Group<'_>, rank: Rank) -> Vec<Part> {
     ];
     parts.extend(group.notes.iter().map(|note| Part::new(Rank::Background, wrapped(4, note))));
     parts.extend(group.steps.iter().map(|step| Part::new(rank.max(Rank::Step), exact(4, step))));
-    parts.extend(group.consequences.first().map(|_| Part::new(rank.max(Rank::Step), exact(4, CONSEQUENCES))));
+    let mut introduction = Some(exact(4, CONSEQUENCES));
     for later in &group.consequences {
-        let title = format!("{} × {}", later.entries.len(), later.title);
-        parts.push(Part::new(rank.max(Rank::Step), exact(6, &title)));
+        let title = exact(6, &format!("{} × {}", later.entries.len(), later.title));
+        parts.push(Part::new(rank.max(Rank::Step), introduction.take().unwrap_or_default() + &title));
         let details = [brief(later.sentence)].into_iter().chain(later.all_notes().cloned());
         parts.push(Part::new(Rank::Background, details.map(|line| wrapped(8, &line)).collect()));
     }

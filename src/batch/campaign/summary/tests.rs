@@ -175,6 +175,20 @@ fn a_consequence_stands_below_its_cause_unless_it_comes_alone_or_the_cause_is_ac
 }
 
 #[test]
+fn a_full_screen_never_announces_consequences_without_naming_one() {
+    let mut led = night(&["crash/dead+^crash/outage kill"; 2], Setup::default(), None);
+    let mut seen = Vec::new();
+    for rows in 1..30 {
+        led.failures.iter_mut().for_each(|failure| failure.command = "x".repeat(100 * rows));
+        let text = led.terminal();
+        assert_eq!(text.contains("came only with it"), text.contains("2 × crash/outage"), "{text}");
+        seen.push(text.contains("came only with it"));
+    }
+    seen.dedup();
+    assert_eq!(seen, [true, false]);
+}
+
+#[test]
 fn two_violations_that_come_together_in_either_order_are_one_entry() {
     let entries = |runs: &[&str]| consequences(&night(runs, Setup::default(), None));
     assert_eq!(
