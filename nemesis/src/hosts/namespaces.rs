@@ -66,6 +66,8 @@ impl Namespaces {
     fn build(count: usize) -> io::Result<Namespaces> {
         let mut switch = Socket::open(SockProtocol::NetlinkRoute)?;
         link::add_bridge(&mut switch, SWITCH)?;
+        // Linux before 6.1 has no such tables, and a container may forbid them.
+        let _ = use_own_socket_tables();
         let numbers: Vec<u8> = (1..=count as u8 + 2).collect();
         let (mut hosts, mut sockets, mut connections) = (Vec::new(), Vec::new(), Vec::new());
         for &number in &numbers {
@@ -211,6 +213,13 @@ fn limit_backoff() -> io::Result<()> {
     std::fs::write("/proc/sys/net/ipv4/tcp_rto_max_ms", "6400")?;
     // With this count, TCP still gives up after the usual 15 minutes.
     std::fs::write("/proc/sys/net/ipv4/tcp_retries2", "147")
+}
+
+/// Gives each namespace that this thread creates a small table for its TCP sockets.
+///
+/// By default, all namespaces share the table of the machine. To list the sockets of one node, the kernel then needs milliseconds.
+fn use_own_socket_tables() -> io::Result<()> {
+    std::fs::write("/proc/sys/net/ipv4/tcp_child_ehash_entries", "16384")
 }
 
 /// Runs `open` in a new network namespace, on a thread of its own. The calling thread stays where it is, even if this fails.

@@ -141,7 +141,7 @@ fn follow(
         startup.is_at_rest =
             startup.has_read && (is_still || quiet.is_some_and(|quiet| idle > TIMES_MAX * quiet.took));
         if startup.is_at_rest {
-            // The kernel needs milliseconds for a list of sockets.
+            // The kernel can need milliseconds for a list of sockets.
             startup.listens = quiet.is_none_or(|quiet| quiet.listens) && cluster.listens(node);
             // A node that exits on the quiet image may do so later on this one too.
             let goes_on = quiet.map_or(rest < PATIENCE, |quiet| {
