@@ -7,6 +7,7 @@
 use std::fmt;
 use std::iter::once;
 use std::str::FromStr;
+use std::sync::LazyLock;
 
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
@@ -25,6 +26,9 @@ pub const STORM: &str = "storm";
 pub const KEEP_GOING: &str = "keep-going";
 /// A schedule decides these itself.
 pub const SCHEDULED: [&str; 4] = [STORM, "faults", "time-limit", "interval"];
+
+/// The flags of [`Arguments`]. A night looks at them hundreds of times for each run that it draws.
+static DEFINED: LazyLock<clap::Command> = LazyLock::new(Arguments::command);
 
 /// A flag of `rafture run` with one value. The value of a switch such as `--pack` is `true` or `false`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -115,12 +119,12 @@ pub fn short_forms() -> [Arg; 3] {
 
 /// All flags of `rafture run`.
 pub fn all() -> clap::Command {
-    Arguments::command().args(short_forms())
+    DEFINED.clone().args(short_forms())
 }
 
 /// Whether the flag with this name may be given several times.
 pub fn is_repeatable(name: &str) -> bool {
-    matches!(action(&Arguments::command(), name), Some(ArgAction::Append))
+    matches!(action(name), Some(ArgAction::Append))
 }
 
 /// The flags of `run` that a command line has.
@@ -154,7 +158,7 @@ pub fn of(arguments: &Arguments) -> Vec<Flag> {
     let time_limit = arguments.time_limit.or(usual.time_limit.and(Some(TIME_LIMIT)));
     let (given, usual) = (fields(&Arguments { time_limit, ..arguments.clone() }), fields(&usual));
     let mut flags = Vec::new();
-    for known in Arguments::command().get_arguments() {
+    for known in DEFINED.get_arguments() {
         let (field, name) = (known.get_id().as_str(), known.get_long().unwrap_or_default());
         if given[field] != usual[field] || name == "seed" {
             flags.extend(texts(&given[field]).into_iter().map(|text| match text.split_once('=') {
@@ -190,8 +194,7 @@ fn texts(field: &Value) -> Vec<String> {
 
 /// The flags as arguments of a process. Each is one argument, so that a value which begins with `--` cannot become a flag.
 pub fn words(flags: &[Flag]) -> Vec<String> {
-    let run = Arguments::command();
-    let word = |flag: &Flag| match (action(&run, &flag.name), &*flag.value) {
+    let word = |flag: &Flag| match (action(&flag.name), &*flag.value) {
         (Some(ArgAction::SetTrue), "true") => Some(format!("--{}", flag.name)),
         (Some(ArgAction::SetTrue), "false") => None,
         (_, value) => Some(format!("--{}={value}", flag.name)),
@@ -214,8 +217,8 @@ pub fn command_line(arguments: &Arguments) -> String {
     once("rafture run".to_owned()).chain(flags.map(word)).collect()
 }
 
-fn action<'c>(run: &'c clap::Command, name: &str) -> Option<&'c ArgAction> {
-    run.get_arguments().find(|known| known.get_long() == Some(name)).map(clap::Arg::get_action)
+fn action(name: &str) -> Option<&'static ArgAction> {
+    DEFINED.get_arguments().find(|known| known.get_long() == Some(name)).map(clap::Arg::get_action)
 }
 
 fn parse(flags: &[Flag]) -> Result<Arguments, clap::Error> {
