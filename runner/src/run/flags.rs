@@ -27,7 +27,7 @@ pub const KEEP_GOING: &str = "keep-going";
 /// A schedule decides these itself.
 pub const SCHEDULED: [&str; 4] = [STORM, "faults", "time-limit", "interval"];
 
-/// The flags of [`Arguments`]. A night looks at them hundreds of times for each run that it draws.
+/// The flags of [`Arguments`]. A night looks at them many times for each run that it draws.
 static DEFINED: LazyLock<clap::Command> = LazyLock::new(Arguments::command);
 
 /// A flag of `rafture run` with one value. The value of a switch such as `--pack` is `true` or `false`.
