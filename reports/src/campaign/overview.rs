@@ -26,10 +26,14 @@ impl Night {
         }
     }
 
-    /// What the night could not test. If its set-up is broken, the lesser points follow from that, and their advice would mislead.
+    /// What the night could not test. If a broken set-up has spoiled most runs, the lesser points follow from that,
+    /// and their advice would mislead.
     fn open_gaps(&self) -> impl Iterator<Item = &Untested> {
         let is_cause = |one: &Untested| one.verdict == Verdict::Harness;
-        let is_broken = self.verdict == Verdict::Harness && self.untested.iter().any(is_cause);
+        let valid = self.entries.iter().filter(|run| run.verdict == Verdict::Valid).count();
+        let is_broken = self.verdict == Verdict::Harness
+            && 2 * valid < self.entries.len()
+            && self.untested.iter().any(is_cause);
         self.untested.iter().filter(move |one| !is_broken || is_cause(one))
     }
 

@@ -342,6 +342,21 @@ fn a_summary_fits_one_screen_however_much_the_night_has_to_say() {
 }
 
 #[test]
+fn a_night_whose_runs_mostly_work_shows_all_that_it_could_not_test() {
+    let shows_more = |runs: &[&str]| {
+        let mut setup = Setup { is_exploring: true, ..Setup::default() };
+        setup.untested.push(Untested::new("more", Verdict::Valid, "More is open.".into(), "Wait longer."));
+        setup.possible.faults.insert("pause".into(), Default::default());
+        let night = night(runs, setup, None);
+        assert_eq!(night.verdict, Verdict::Harness, "{runs:?}");
+        night.terminal().contains("More is open.")
+    };
+    assert!(shows_more(&["valid pause", "valid", "crash/late?"]));
+    assert!(shows_more(&["valid", "valid", "valid", "harness pause", "harness pause"]));
+    assert!(!shows_more(&["valid", "harness pause", "harness pause"]));
+}
+
+#[test]
 fn a_night_that_did_not_work_has_its_reason_once_and_its_page_begins_with_what_to_do() {
     let mut setup = Setup { is_exploring: true, ..Setup::default() };
     setup.untested.push(Untested::new("more", Verdict::Valid, "More is open.".into(), "Wait longer."));
