@@ -1,4 +1,5 @@
 //! Each link of a stored night leads somewhere: in a folder that was moved, through `serve`, and after `prune`.
+//! Each page on the way is readable in dark mode, in a narrow and in a wide window.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -37,6 +38,7 @@ fn follow_links(browser: &Browser, first: &str) -> BTreeSet<String> {
     let (mut seen, mut open) = (BTreeSet::from([first.to_owned()]), vec![first.to_owned()]);
     while let Some(page) = open.pop() {
         browser.open(&page);
+        browser.assert_readable();
         let links = browser.value("[...document.links].map((link) => link.href.split(/[#?]/)[0])");
         for link in links.as_array().expect("links").iter().filter_map(|link| link.as_str()) {
             if seen.insert(link.into()) {
@@ -64,6 +66,7 @@ fn no_link_of_a_night_is_dead() {
     let served = output.lines().map_while(Result::ok).next().expect("its address");
     let stored = format!("file://{}", folder.join("moved/n/nights/first/night.html").display());
     in_each(|browser| {
+        browser.resize(500);
         for first in [&stored, &served] {
             let files = follow_links(browser, first);
             let needed =

@@ -702,6 +702,10 @@ fn a_browser_shows_all_kinds_of_pages() {
     in_each(|browser| {
         let see = |path: &str| {
             browser.open(&format!("http://{}{path}", served.address));
+            // The stored pages of this test are stubs without a style.
+            if path.ends_with('/') {
+                browser.assert_readable();
+            }
             browser.elements()
         };
         let list = see("/");

@@ -14,6 +14,25 @@ const PATIENCE: Duration = Duration::from_secs(120);
 const DRIVERS: [(&str, &str); 2] =
     [("chromedriver", "successfully on port "), ("geckodriver", "Listening on 127.0.0.1:")];
 
+/// Lists what a reader cannot read in dark mode. A shade goes from 0 for black to 255 for white.
+const FLAWS: &str = r#"(() => {
+const shade = (colour) => colour.match(/[\d.]+/g).slice(0, 3).reduce((sum, part) => sum + part / 3, 0);
+const ground = (element) => {
+  const colour = element ? getComputedStyle(element).backgroundColor : "rgb(255, 255, 255)";
+  return colour.startsWith("rgb(") ? shade(colour) : ground(element.parentElement);
+};
+const isInverted = (element) =>
+  element && (getComputedStyle(element).filter.includes("invert") || isInverted(element.parentElement));
+const flaws = document.documentElement.scrollWidth > innerWidth ? ["the page is wider than its window"] : [];
+for (const element of document.querySelectorAll("body, body :not(svg *)")) {
+  const area = element.offsetWidth * element.offsetHeight, name = element.outerHTML.slice(0, 80);
+  const hasText = [...element.childNodes].some((node) => node.nodeType === Node.TEXT_NODE && node.data.trim());
+  if (area > 10000 && ground(element) > 128 && !isInverted(element)) flaws.push(`bright: ${name}`);
+  if (area && hasText && Math.abs(shade(getComputedStyle(element).color) - ground(element)) < 60) flaws.push(`faint: ${name}`);
+}
+return flaws;
+})()"#;
+
 pub(crate) struct Browser {
     driver: Child,
     port: u16,
@@ -44,10 +63,13 @@ impl Browser {
         // The driver would block on a full pipe.
         std::thread::spawn(move || lines.count());
         let mut browser = Browser { driver, port: port.expect("a port"), session: String::new(), home };
-        // Both drivers turn off telemetry, updates and other requests in the background.
+        // Both drivers turn off telemetry, updates and other requests in the background. The colour scheme 0 is dark mode.
         let options = json!({
-            "goog:chromeOptions": {"args": ["--headless", "--no-sandbox", "--disable-gpu", "--disable-component-update"]},
-            "moz:firefoxOptions": {"args": ["--headless"]},
+            "goog:chromeOptions": {"args": [
+                "--headless", "--no-sandbox", "--disable-gpu", "--disable-component-update",
+                "--blink-settings=preferredColorScheme=0",
+            ]},
+            "moz:firefoxOptions": {"args": ["--headless"], "prefs": {"layout.css.prefers-color-scheme.content-override": 0}},
         });
         let session = browser.ask("POST", "", &json!({"capabilities": {"alwaysMatch": options}}));
         browser.session = format!("/{}", session["sessionId"].as_str().expect("a session"));
@@ -79,6 +101,11 @@ impl Browser {
     /// The elements of the page, as its scripts have left them.
     pub(crate) fn elements(&self) -> String {
         self.ask("GET", "/source", &Value::Null).as_str().expect("a text").into()
+    }
+
+    /// Fails if the page is wider than the window, or has a bright area or a faint text in dark mode.
+    pub(crate) fn assert_readable(&self) {
+        assert_eq!(self.value(FLAWS), json!([]), "{}", self.value("location.href"));
     }
 
     pub(crate) fn wait_for(&self, condition: &str) {
