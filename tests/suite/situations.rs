@@ -23,6 +23,24 @@ fn a_storm_has_its_situations_and_its_own_faults_and_begins_none_after_its_time_
     assert!(!run.file("faults.jsonl").contains("skipped"), "the rest of a storm is not due");
 }
 
+/// The nodes end before the first fault, and no fault restarts them.
+#[test]
+#[ignore = "second tier: a server in Python"]
+fn a_storm_does_not_wait_for_nodes_that_have_crashed() {
+    need!(has_python());
+    for (switches, nodes, code) in [("exit", 5, 1), ("exit signal", 5, 1), ("signal", 3, 1), ("", 3, 0)] {
+        let folder = Folder::copy_of(&["server"]);
+        folder.write("switches", switches);
+        let line = format!(
+            "run --system store.toml --nodes {nodes} --rate 100 --storm --faults pause=100ms@n2 --interval 1s --time-limit 4s \
+             --recovery-time 0s --keep-going --seed 1"
+        );
+        let Some(run) = Run::in_folder(folder, &line) else { return };
+        let faults = &run.assert_ends(code, "")["faults"];
+        assert!(faults["pause"]["proven"].as_u64() > Some(0), "{switches}: {faults}");
+    }
+}
+
 #[test]
 #[ignore = "second tier: a server in Python"]
 fn a_wait_for_service_outlasts_its_length_until_the_outage_is_a_violation() {

@@ -14,6 +14,7 @@ use crate::fault::steering::{Fact, Steering};
 use crate::ledger::{LedgerLine, State};
 use crate::schedule::agenda::{Agenda, Due};
 use crate::schedule::{PlannedFault, Schedule};
+use crate::topology::NodeState;
 use crate::trigger::{TriggerMatch, TriggerWatch};
 
 /// How often files are read for a trigger.
@@ -174,10 +175,13 @@ impl Injector<'_> {
         Ok(false)
     }
 
-    /// The nodes that no fault affects, if they are enough to serve.
+    /// The nodes that no fault affects, if they are enough to serve. A node that has crashed stays down, so no wait may count on it.
     pub(super) fn healthy_majority(&self) -> Option<Vec<usize>> {
         let harming = self.context.active.values().filter(|active| !hides_from_clients(active));
-        let affected = Vec::from_iter(harming.flat_map(|active| active.effect.affected(&active.injection)));
+        let mut affected =
+            Vec::from_iter(harming.flat_map(|active| active.effect.affected(&active.injection)));
+        let crashed = self.context.cluster.crash_times().iter().map(|crash| crash.node);
+        affected.extend(crashed.filter(|&node| self.context.cluster.state(node) == NodeState::Down));
         let healthy = Vec::from_iter((0..self.context.cluster.len()).filter(|node| !affected.contains(node)));
         let has_majority = self.context.cluster.quorum.is_majority(|node| healthy.contains(&node));
         self.context.admin.parts().map_or(has_majority, |parts| parts.can_serve(&healthy)).then_some(healthy)
