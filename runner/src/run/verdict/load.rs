@@ -34,7 +34,6 @@ pub(super) fn seen(evidence: &Evidence) -> String {
 /// The share of the planned operations that the run has carried out. Without a rate, the share of the planned time in which it served.
 pub(super) fn work(evidence: &Evidence) -> f64 {
     // A run with situations ends after the last one.
-
     let end_ns =
         evidence.record.healed_ns.unwrap_or(evidence.began_ns() + evidence.planned.as_nanos() as u64);
     let planned_ns = evidence.busy_ns(end_ns).max(1);
@@ -110,8 +109,10 @@ pub(super) fn reach(evidence: &Evidence) -> Option<Check> {
         (share, Slowness::new("shortfall", time, Duration::MAX, sentence).judged(evidence))
     });
     let seen = slow.as_ref().map_or_else(|| seen(evidence), |(_, slow)| slow.evidence.clone());
+    // A cluster that its crashes have stopped would do no more on a quiet machine.
+    let could_work = evidence.can_serve_without(|node| evidence.record.downtime.is_down(node));
     let mut judged = match &slow {
-        Some((share, slow)) if slow.excuse.is_some() && *share < STARVED_SHARE_MIN => {
+        Some((share, slow)) if could_work && slow.excuse.is_some() && *share < STARVED_SHARE_MIN => {
             Check::inconclusive(ReasonKind::Harness, machine::sentence(slow))
         }
         _ if reasons.is_empty() => Check::passed(evidence.record.history.requests().count() as u64, &seen),

@@ -511,6 +511,27 @@ fn what_an_accepted_crash_has_outranked_shows() {
 }
 
 #[test]
+fn a_starved_machine_is_not_blamed_for_the_work_that_a_crash_has_prevented() {
+    for (nodes, crashed, expected) in [
+        (1, 1, Verdict::Vacuous),
+        (3, 2, Verdict::Vacuous),
+        (3, 3, Verdict::Vacuous),
+        (3, 1, Verdict::Harness),
+    ] {
+        let checkers = checkers(|evidence| {
+            (evidence.nodes, evidence.arguments.rate) = (node_names(nodes), Some(100.0));
+            evidence.record.machine = starving(0..60);
+            evidence.record.history = refusing((0..300).step_by(50), |_| false);
+            evidence.record.deaths.found = vec![Violation::new(Kind::Crash, "panic", "n1 died")];
+            let crashes = node_names(crashed).into_iter().map(|node| Down { node, ..down(300_000_000) });
+            evidence.record.downtime.crashes = crashes.collect();
+            evidence.record.ending.service = None;
+        });
+        assert_eq!(summary(&checkers).verdict::<Violation>([]), expected, "{crashed} of {nodes}");
+    }
+}
+
+#[test]
 fn a_key_that_was_written_once_must_be_read_at_the_end() {
     let (key, node) = ("k1000".to_owned(), "n1".to_owned());
     let write = vec![Written { key, value: 7, time_ns: SECOND, node, instead: Some(json!(null)) }];
