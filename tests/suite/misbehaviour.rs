@@ -27,6 +27,13 @@ fn assert_red(server: &Server, code: Option<i32>, bug: &Switch, context: &str) {
     assert!(code == Some(1) || is_excused, "{code:?}: {context}");
 }
 
+/// The second of their start orders nights, and is in the name of each run.
+fn wait_for_the_next_second() {
+    let second = || std::time::UNIX_EPOCH.elapsed().expect("a time").as_secs();
+    let before = second();
+    wait_for("the next second", || (second() > before).then_some(()));
+}
+
 /// A night of one run must have an entry for each of these bugs. A cancelled one is stopped in the middle of that run.
 fn check(bugs: &[Switch], accepted: &[Switch], is_cancelled: bool) {
     need!(has_python());
@@ -141,10 +148,7 @@ fn a_start_that_has_worked_before_must_work_again() {
     let server = Server::new(&[], &[], "time-limit = '2s'");
     let next = |bugs: &str, budget: &str, code: i32, part: &str| {
         server.write("switches", bugs);
-        // Nights are ordered by the second of their start.
-        let second = || std::time::UNIX_EPOCH.elapsed().expect("a time").as_secs();
-        let before = second();
-        wait_for("the next second", || (second() > before).then_some(()));
+        wait_for_the_next_second();
         let ended = server.end(&format!("campaign night.toml --time-budget {budget} --stop-after 1"));
         assert!(ended.code == code && ended.says(part), "{bugs}: {ended}");
     };

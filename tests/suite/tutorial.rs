@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::command::{Folder, end, has_python, rafture};
+use crate::command::{Folder, Load, end, has_python, rafture, reserve};
 
 /// Runs the commands of a chapter in a new folder. Returns their output, or `None` if this machine lacks what they need.
 fn follow(chapter: &str) -> Option<String> {
@@ -50,6 +50,8 @@ fn a_server_is_described_and_tested() {
 #[test]
 #[ignore = "second tier: a long run"]
 fn a_night_finds_its_canary() {
+    // The chapter compares recovery times, which other clusters would disturb.
+    reserve(Load::Alone);
     let Some(output) = follow("3-a-night-in-ci.md") else { return };
     assert!(
         output.contains("`read-local` was found") && output.contains("worse: the recovery time"),

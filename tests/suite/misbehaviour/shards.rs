@@ -5,6 +5,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::switches::{Server, named};
+use super::wait_for_the_next_second;
 use crate::command::{at_once, has_python, need};
 
 const MATRIX: &str = "name = 'n'\ncanary = false\nseed = 1\nmatrix.seeds = 2\n[run]\nsystem = 'store.toml'\nfaults = 'none'\n\
@@ -25,6 +26,8 @@ fn check(seed: u64, is_exploring: bool) {
         ("two", 2, "", 0),
     ] {
         server.write("switches", switches);
+        // A repeated job has the seeds of the first one, which can end within a second.
+        wait_for_the_next_second();
         let flags = format!("--night a --shard {shard}/2 --store {store} --time-budget 20s --stop-after 1");
         server.end(&format!("campaign night.toml {flags}")).with_code(code);
     }
