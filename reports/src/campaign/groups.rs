@@ -92,7 +92,8 @@ impl Night {
         for entry in &self.entries {
             let rest = self.remainders.get(&entry.cell).filter(|rest| !is_conclusive(rest.verdict));
             let Some(Remainder { verdict, sentence }) = rest else { continue };
-            let title = format!("behind an accepted or refuted violation ({})", entry.system);
+            let title =
+                format!("inconclusive apart from an accepted or refuted violation ({})", entry.system);
             groups
                 .entry(*verdict)
                 .and_modify(|group: &mut Group<'_>| group.entries.push(entry))
