@@ -54,6 +54,8 @@ def start(node: int, folder: Path, *wrapper: str) -> "subprocess.Popen[bytes]":
         # The follower must never lead.
         "election-timeout": 50000 if node == FOLLOWER else 1000,
         "initial-election-tick-advance": "false",
+        # The other nodes must take 1,000 writes within the slow sync, also on a slow disk.
+        "unsafe-no-fsync": "false" if node == FOLLOWER else "true",
     }
     command = ["etcd", *(f"--{name}={value}" for name, value in flags.items())]
     with (folder / f"{node}.log").open("w") as log:
@@ -82,8 +84,9 @@ def main() -> None:
         server.send_signal(signal.SIGSTOP)
         assert ask(0, "put", 1000)
         server.send_signal(signal.SIGCONT)
+        # An earlier write can bring a second, newer snapshot, whose record would be the last.
+        wait_for("installation", lambda: "restored auth store" in log.read_text())
         wait_for("catch-up", lambda: ask(FOLLOWER, "put"))
-        assert "restored auth store" in log.read_text(), "the follower got no snapshot"
         server.terminate()
         server.wait()
         server = stack.enter_context(start(FOLLOWER, folder))
