@@ -65,7 +65,8 @@ fn version_3_7_is_valid_under_faults_however_many_answers_are_lost() {
 #[ignore = "second tier: another system"]
 fn an_old_version_breaks_a_guarantee_of_watches_without_any_fault() {
     let flags = "--system etcd --nodes 1 --concurrency 6 --workload revisions --faults none --time-limit 5s --seed 1 --option compaction-batch-limit=100";
-    let Some(results) = run(flags) else { return };
+    // This version has another bug in its watches, which can come first.
+    let Some(results) = run(&format!("{flags} --keep-going")) else { return };
     assert!(results["reasons"].to_string().contains("watch not bookmarkable"), "{}", results["reasons"]);
 }
 
