@@ -105,7 +105,8 @@ fn client_processes_are_few_and_are_kept() {
     let server = r#"["python3", "-m", "http.server", "--bind", "{client-host}", "{client-port}"]"#;
     let description = format!("client = 'exec'\nexec = ['python3', 'client.py']\n[node]\ncommand = {server}");
     let folder = Folder::with(&[("client.py", SLOW_CLIENT), ("slow.toml", &description)]);
-    let line = "run --system slow.toml --workload echo --nodes 1 --faults none --rate 500 --concurrency 3 --operation-timeout 100ms --time-limit 3s --keep all";
+    // The clients manage a fifth of this rate. Below a tenth, a busy machine would make the run `harness`.
+    let line = "run --system slow.toml --workload echo --nodes 1 --faults none --rate 80 --concurrency 3 --operation-timeout 100ms --time-limit 3s --keep all";
     let Some(run) = Run::in_folder(&folder, line) else { return };
     let results = run.assert_ends(0, "");
     assert_eq!(run.file("clients.log").matches("started").count(), 3);
