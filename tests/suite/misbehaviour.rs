@@ -27,7 +27,7 @@ fn assert_red(server: &Server, code: Option<i32>, bug: &Switch, context: &str) {
     assert!(code == Some(1) || is_excused, "{code:?}: {context}");
 }
 
-/// The second of their start orders nights, and is in the name of each run.
+/// The names of nights and runs have their start time in whole seconds, so two starts in one second cannot be told apart.
 fn wait_for_the_next_second() {
     let second = || std::time::UNIX_EPOCH.elapsed().expect("a time").as_secs();
     let before = second();

@@ -109,7 +109,7 @@ pub(super) fn reach(evidence: &Evidence) -> Option<Check> {
         (share, Slowness::new("shortfall", time, Duration::MAX, sentence).judged(evidence))
     });
     let seen = slow.as_ref().map_or_else(|| seen(evidence), |(_, slow)| slow.evidence.clone());
-    // A cluster that its crashes have stopped would do no more on a quiet machine.
+    // If crashes have left too few nodes to serve, the machine is not the cause of the shortfall.
     let could_work = evidence.can_serve_without(|node| evidence.record.downtime.is_down(node));
     let mut judged = match &slow {
         Some((share, slow)) if could_work && slow.excuse.is_some() && *share < STARVED_SHARE_MIN => {
