@@ -49,7 +49,8 @@ def start(node: int, folder: Path, *wrapper: str) -> "subprocess.Popen[bytes]":
         "listen-peer-urls": f"http://{URLS[3 + node]}",
         "initial-advertise-peer-urls": f"http://{URLS[3 + node]}",
         "initial-cluster": ",".join(peers),
-        "snapshot-count": 100,
+        # After its pause, the follower applies 512 entries. A snapshot of those can cause the bug in the control too.
+        "snapshot-count": 600 if node == FOLLOWER else 100,
         "snapshot-catchup-entries": 10,
         # The follower must never lead.
         "election-timeout": 50000 if node == FOLLOWER else 1000,
@@ -64,7 +65,7 @@ def start(node: int, folder: Path, *wrapper: str) -> "subprocess.Popen[bytes]":
 
 def slow_first_snapshot(snapshots: Path) -> list[str]:
     """With `-D`, etcd stays our child. The name of a snapshot has its term and its index."""
-    names = [f"{term:016x}-{n:016x}.snap" for term in (2, 3) for n in range(101, 111)]
+    names = [f"{term:016x}-{n:016x}.snap" for term in (2, 3) for n in range(601, 611)]
     words = "strace -D -f -o /dev/null -e fsync -e inject=fsync:delay_enter=30s"
     return [*words.split(), *(f"-P{snapshots / name}" for name in names)]
 
@@ -79,6 +80,7 @@ def main() -> None:
             stack.enter_context(server)
             stack.callback(server.kill)
         wait_for("cluster", lambda: ask(FOLLOWER, "put"))
+        assert ask(FOLLOWER, "put", 550)
         wait_for("snapshot", lambda: ask(0, "put") and any(snapshots.glob("*.snap")))
         # The leader stops after 512 unanswered appends, and compacts the entries after them.
         server.send_signal(signal.SIGSTOP)
