@@ -1,6 +1,6 @@
 //! What the terminal says about a failed run. `case.txt` explains each case of `tests/run-cases`.
 
-use crate::command::{Ended, Folder, has_python};
+use crate::command::{Ended, Folder, Load, has_python, reserve};
 
 /// The end of the run that the first line of `case.txt` names.
 fn run(case: &str) -> Option<Ended> {
@@ -26,6 +26,8 @@ fn two_broken_rules_are_two_violations_and_no_order_is_mentioned() {
 #[test]
 #[ignore = "second tier: needs Python"]
 fn an_outage_quotes_the_leader_although_followers_refuse_too() {
+    // On a busy machine, an outage is no violation.
+    reserve(Load::Alone);
     let Some(ended) = run("outage-quotes-a-follower") else { return };
     ended.assert_says(1, "has no services");
 }

@@ -3,6 +3,7 @@
 //! An operation gets *service* if the system has carried it out, or has answered that the stored value does not allow it: a comparison
 //! did not match, or a lock is held. A refusal, an error and a timeout are no service.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -11,7 +12,7 @@ use rafture_checker::sorting::SharedSort;
 use serde::{Deserialize, Serialize};
 
 use crate::footprint::{Footprint, Kind};
-use crate::operation::{Completion, DECLINED, Operation};
+use crate::operation::{Completion, DECLINED, Operation, UNKNOWN_ERROR};
 
 /// The account forgets half of its keys when it has this many. A workload may use each key only once.
 const KEYS_MAX: usize = 4096;
@@ -93,6 +94,11 @@ pub(crate) fn is_service(completion: &Completion) -> bool {
     }
 }
 
+/// Answers say the same if they differ only in a number, in an address, or in whether the outcome is known.
+fn letters(answer: &str) -> String {
+    answer.trim_start_matches(UNKNOWN_ERROR).chars().filter(|one| one.is_alphabetic()).collect()
+}
+
 impl Streak {
     /// From its first request to the end of its last one.
     pub fn time(&self) -> Range<u64> {
@@ -100,9 +106,20 @@ impl Streak {
         start..self.misses.iter().map(|miss| miss.time.end).max().unwrap_or(start)
     }
 
+    /// A few answers of these streaks that differ from its own last one. Those that most streaks have got come first.
+    /// One streak is not enough, because its requests may all have gone to followers, or have timed out at the leader.
+    pub fn other_answers<'s>(&self, streaks: &[&'s Streak]) -> Vec<&'s str> {
+        let mut counted: BTreeMap<String, (usize, &str)> = BTreeMap::new();
+        for answer in streaks.iter().flat_map(|streak| streak.earlier.iter().chain([&streak.reason])) {
+            counted.entry(letters(answer)).or_insert((0, answer)).0 += 1;
+        }
+        counted.remove(&letters(&self.reason));
+        let mut ranked = Vec::from_iter(counted.into_values());
+        ranked.order_by_key(|&(count, _)| Reverse(count));
+        ranked.into_iter().take(EARLIER_MAX).map(|(_, answer)| answer).collect()
+    }
+
     fn got(&mut self, reason: &str) {
-        // Answers that differ only in a number or an address say the same.
-        let letters = |text: &str| String::from_iter(text.chars().filter(|one| one.is_alphabetic()));
         if reason != self.reason {
             let new = letters(reason);
             let last = std::mem::replace(&mut self.reason, reason.into());
@@ -212,7 +229,7 @@ impl Account {
     /// The latest keys whose last request of some kind got no service, and the latest other keys. At most `most` of each.
     pub(crate) fn keys_in_use(&self, workload: &str, most: usize) -> [Vec<String>; 2] {
         let mut keys = Vec::from_iter(self.workloads.get(workload).into_iter().flat_map(|own| &own.keys));
-        keys.order_by_key(|(_, key)| std::cmp::Reverse(key.used_ns));
+        keys.order_by_key(|(_, key)| Reverse(key.used_ns));
         [true, false].map(|is_failing| {
             let wanted = keys.iter().filter(|(_, key)| key.is_failing() == is_failing);
             wanted.take(most).map(|(name, _)| (*name).clone()).collect()
@@ -302,6 +319,31 @@ mod tests {
             (streak.earlier.join("; "), streak.reason),
             ("no leader; no services at 8".into(), "421".into())
         );
+    }
+
+    #[test]
+    fn the_answer_that_explains_an_outage_is_found_in_any_of_its_streaks() {
+        for (each, expected) in [
+            // All reads have gone to followers.
+            (&["421", "unknown error: no services"][..], &["unknown error: no services"][..]),
+            // Timeouts have displaced it in the first streak.
+            (
+                &["no services,no connection,no reply,421", "no services,421", "no reply,no services"],
+                &["no reply", "no services"],
+            ),
+            (
+                &["no services at 1,421", "unknown error: no services at 2", "no services"],
+                &["no services at 1"],
+            ),
+            (&["no services", "unknown error: no services"], &[]),
+        ] {
+            let streaks = Vec::from_iter(each.iter().map(|answers| {
+                let mut streak = Streak::default();
+                answers.split(',').for_each(|answer| streak.got(answer));
+                streak
+            }));
+            assert_eq!(streaks[0].other_answers(&Vec::from_iter(&streaks)), expected, "{each:?}");
+        }
     }
 
     #[test]

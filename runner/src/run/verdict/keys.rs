@@ -270,10 +270,10 @@ pub(super) fn listed<'n>(names: impl Iterator<Item = &'n str>) -> Option<String>
 fn sentence(streaks: &[&Streak], time: &Range<u64>, circumstance: &str) -> String {
     let listed = |part: fn(&Streak) -> &str| listed(streaks.iter().map(|streak| part(streak)));
     let keys = listed(|streak| &streak.key).map(|keys| format!(" on {keys}")).unwrap_or_default();
-    let earlier =
-        String::from_iter(streaks[0].earlier.iter().rev().map(|answer| format!("; before: {answer}")));
+    let others = streaks[0].other_answers(streaks).join("; ");
+    let others = if others.is_empty() { others } else { format!("; other attempts: {others}") };
     format!(
-        "{}{keys} got no service for {:.1} s, from {:.1} s on, {circumstance} (last attempt: {}{earlier})",
+        "{}{keys} got no service for {:.1} s, from {:.1} s on, {circumstance} (last attempt: {}{others})",
         listed(|streak| &streak.f).unwrap_or_default(),
         (time.end - time.start) as f64 / 1e9,
         time.start as f64 / 1e9,
