@@ -124,7 +124,9 @@ fn the_situations_with_snapshots_and_log_files_are_proved_on_the_built_in_node()
     for name in ["far-behind", "from-snapshot", "new-log-file"] {
         // After a partition, TCP may still deliver what the follower has missed.
         let faults = format!("--faults situation:{name},kill,snapshot --time-limit 2m");
-        let run = Run::plain(&format!("--nodes 3 --rate 100 --seed 1 {faults}"));
+        let run = Run::plain(&format!("--nodes 3 --rate 100 --seed 3 {faults}"));
+        // The seed chooses this limit for each node. A leader that keeps entries behind its snapshot would send those instead.
+        assert_eq!(run.file("commands.txt").matches("--keep-bytes 0 ").count(), 3);
         let results = run.assert_ends(0, "");
         assert!(visits(results).iter().any(|visit| visit["proved"] == true), "{name}: {:?}", visits(results));
     }
