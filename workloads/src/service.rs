@@ -331,10 +331,7 @@ mod tests {
                 &["no services,no connection,no reply,421", "no services,421", "no reply,no services"],
                 &["no reply", "no services"],
             ),
-            (
-                &["no services at 1,421", "unknown error: no services at 2", "no services"],
-                &["no services at 1"],
-            ),
+            (&["no services at 1,421", "unknown error: no services at 2"], &["no services at 1"]),
             (&["no services", "unknown error: no services"], &[]),
         ] {
             let streaks = Vec::from_iter(each.iter().map(|answers| {
