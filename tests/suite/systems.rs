@@ -17,12 +17,12 @@ fault = [
     { fault = "kill@n3", at = "9s", for = "1s" },
 ]"#;
 
-/// Makes a run with [`SCHEDULE`], which must be valid. Returns the status samples, or `None` if this machine cannot make the run.
-fn check_survives(system: &str, flags: &str) -> Option<String> {
-    check_survives_all(SCHEDULE, &["kill", "partition"], system, flags)
+/// Makes a run with [`SCHEDULE`], which must be valid.
+fn check_survives(system: &str, flags: &str) {
+    check_survives_all(SCHEDULE, &["kill", "partition"], system, flags);
 }
 
-/// The same for a schedule that has each of these `faults` once.
+/// The same for a schedule that has each of these `faults` once. Returns the status samples, or `None` if this machine cannot make the run.
 fn check_survives_all(text: &str, faults: &[&str], system: &str, flags: &str) -> Option<String> {
     reserve(Load::Heavy);
     let common = "--nodes 3 --rate 20 --concurrency 4 --serve-within 60s --seed 1";
@@ -35,7 +35,9 @@ fn check_survives_all(text: &str, faults: &[&str], system: &str, flags: &str) ->
 
 /// The status of a shipped description must also find the leader.
 fn check_description(system: &str, flags: &str) {
-    let Some(samples) = check_survives(system, flags) else { return };
+    // Any node can win the first election, and a partitioned leader of Ratis gives stale reads: see `reproducers/ratis`.
+    let schedule = SCHEDULE.replace("isolate@n3", "isolate@follower");
+    let Some(samples) = check_survives_all(&schedule, &["kill", "partition"], system, flags) else { return };
     assert!(samples.contains(r#""role":"leader""#), "{samples}");
 }
 
